@@ -1,10 +1,11 @@
-//! What one actor writes and others read.
+//! A small value that one actor writes and other tasks read or wait for. Actors use it to publish their
+//! status, so that a reader need not send them a message.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Notify;
 
-/// A value that one actor writes and others read: small, copied whole.
+/// A shared value behind a mutex. Clones refer to the same value. Reading copies all of it, so keep it small.
 #[derive(Debug, Default)]
 pub struct Board<T>(Arc<BoardValue<T>>);
 

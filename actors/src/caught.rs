@@ -1,20 +1,21 @@
-//! Work beside an actor that somebody waits for. A task that panics ends without a word, and who waits for it would look
-//! as if it worked.
+//! Turns a panic in a future into an error. A spawned task that panics would otherwise end silently, and the
+//! actor that waits for it would still appear to be working.
 
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
 
 use futures::FutureExt;
 
-/// What a panic said, in one line.
+/// The message of a panic, on one line.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the code panicked: {0}")]
 pub struct Panicked(String);
 
-/// Runs the work. What it owned is gone if it panics; what it shared must bear that.
+/// Runs the work and catches a panic. Whatever the work owns is then dropped, and any state that it shares
+/// must tolerate that.
 ///
 /// # Errors
-/// It panicked.
+/// The work panicked.
 pub async fn caught<T>(work: impl Future<Output = T>) -> Result<T, Panicked> {
     AssertUnwindSafe(work).catch_unwind().await.map_err(|said| Panicked(text_of(&*said)))
 }

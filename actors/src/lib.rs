@@ -1,5 +1,9 @@
-//! The stages as supervised actors. They decide nothing about rows, versions or SCNs: that is
-//! `weft-core`'s; they talk to the world only through [`ports`].
+//! The running parts of a Weft node, as supervised actors and tasks. [`binlog`] captures changes, [`link`]
+//! sends them between nodes, [`direction`] schedules them, and [`sink`] applies them. [`site`] and [`node`]
+//! determine which node does that for each instance.
+//!
+//! Decisions about rows, versions and SCNs are made in `weft-core`. This crate reaches databases, disks and
+//! the network only through the traits in [`ports`], so that the simulator can replace them.
 
 pub mod archive;
 pub mod archiver;

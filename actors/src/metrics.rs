@@ -1,12 +1,12 @@
-//! Every metric there is, each declared and described in one expression.
+//! Declares all of Weft's Prometheus metrics, each with its labels and help text.
 //!
-//! Names are `weft_<stage>_<noun>_<unit>[_total]` in base units. Labels come from closed sets (names
-//! out of the configuration, enums), never from rows, GTIDs or error texts. `database` is an instance's
-//! full name: Prometheus has a label `instance` of its own.
+//! Names have the form `weft_<stage>_<noun>_<unit>[_total]`, in base units. Label values come from closed
+//! sets, such as configured names and enums, and never from rows, GTIDs or error texts. The label `database`
+//! holds an instance's full name, because Prometheus has its own label `instance`.
 
 use ::metrics::{Counter, Gauge, Histogram, Label};
 
-/// What a metric measures and what may be asked of it.
+/// The Prometheus type of a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MetricKind {
     /// Only rises; the name ends in `_total`.
@@ -59,7 +59,7 @@ fn owned(labels: &[(&'static str, &str)]) -> Vec<Label> {
     labels.iter().map(|(name, value)| Label::new(*name, (*value).to_owned())).collect()
 }
 
-/// Tells the recorder what each metric is; once, after it was installed.
+/// Registers the help texts. Call it once, after the recorder is installed.
 pub fn describe_all() {
     for metric in ALL {
         match metric.kind {
@@ -82,7 +82,7 @@ macro_rules! declare {
             pub const $id: Metric =
                 Metric { name: $name, kind: MetricKind::$kind, labels: &[$($label),*], help: $help };
         )*
-        /// All of them.
+        /// All metrics.
         pub const ALL: &[&Metric] = &[$(&$id),*];
     };
 }

@@ -1,17 +1,17 @@
-//! Work that waits for disks or takes long, apart from what must not wait for it.
+//! Runs work that blocks on the disk or takes long, without holding up the other async tasks.
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::JoinError;
 
 use crate::task;
 
-/// Runs the work on a thread of its own. A runtime of one thread, which only tests and the simulation have,
-/// does it in its turn: there nothing may hang on which thread is faster.
+/// Runs the work on a blocking thread. A single-threaded runtime, which only tests and the simulator use,
+/// runs it as an ordinary task, so that no result depends on which thread is faster.
 ///
 /// # Errors
 /// The work panicked.
 pub async fn offload<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
-    // Boxed for the reason that `task` gives.
+    // The closure is boxed to save compile time, as the module `task` explains.
     let work: Box<dyn FnOnce() -> T + Send> = Box::new(work);
     match Handle::current().runtime_flavor() {
         RuntimeFlavor::CurrentThread => task::spawn(async { work() }).await,

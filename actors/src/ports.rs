@@ -36,43 +36,44 @@ pub use source::{
 };
 pub use store::{CaptureStore, Spill, SpilledChunks, StoreError};
 
-/// Reads and serves the time.
+/// The source of wall-clock time.
 pub trait Clock: Send + Sync {
-    /// Wall-clock time.
+    /// The current time.
     fn now(&self) -> Micros;
 }
 
-/// The event buffer of one instance on this node. Append and read do not wait for disks; they run
-/// inside handlers.
+/// The event buffer of one instance on this node. Appends and reads do not block on the disk, so actors may
+/// call them in their handlers.
 pub trait EventBuffer: Send + Sync {
-    /// Appends a frame. A small one may be stored only when somebody looks, and nobody sees it while that fails.
+    /// Appends a frame. The write of a small frame may be deferred until it is read or published. It stays
+    /// invisible while that write fails.
     ///
     /// # Errors
-    /// An SCN that does not rise is refused; so is a frame that cannot be stored (disk full).
+    /// The SCN is not greater than the last one, or the frame cannot be stored, for example on a full disk.
     fn append(&self, transaction: &Transaction) -> Result<(), BufferError>;
-    /// Sees to it that everybody finds every whole transaction that was appended.
+    /// Makes every complete transaction that was appended visible to readers.
     ///
     /// # Errors
-    /// One cannot be stored. It is kept, and tried again.
+    /// A transaction cannot be stored. It is kept, and retried by the next call.
     fn publish(&self) -> Result<(), BufferError>;
-    /// States where the history begins, while nothing was ever appended: readers may then start at
-    /// `at` and not only after the first frame. Later it changes nothing.
+    /// Sets where the history begins, so that readers may start at `at` and not only after the first frame.
+    /// It has no effect once a frame has been appended.
     fn begin(&self, at: Scn) -> Result<(), BufferError> {
         let _ = at;
         Ok(())
     }
-    /// As [`EventBuffer::append`], of a frame that another node's buffer holds: byte for byte.
+    /// Like [`EventBuffer::append`], for an encoded frame from another node's buffer. It is stored byte for
+    /// byte.
     ///
     /// # Errors
-    /// As there, and bytes that are no sound frame.
+    /// Those of `append`, or the bytes are not a valid frame.
     fn append_frame(&self, frame: &[u8]) -> Result<(), BufferError>;
-    /// The digest of the whole history up to this transaction (inclusive), or up to where the buffer
-    /// begins; None if that is no end of a transaction which is held.
+    /// The digest of the whole history up to `at` (inclusive). Returns `None` unless `at` is the start of the
+    /// buffer or the end of one of its transactions.
     fn digest(&self, at: Scn) -> Option<HistoryDigest>;
-    /// Discards everything, the catalog included. Readers are told that what they want is gone.
+    /// Discards everything, including the catalog. Open readers get an error.
     fn clear(&self) -> Result<(), BufferError>;
-    /// Goes on behind `at`, as if everything up to there, with this digest, had been held and dropped. Only
-    /// while the buffer is empty.
+    /// Starts an empty buffer after `at`, as if it had stored and then dropped a history with this digest.
     fn begin_behind(&self, at: Scn, history: HistoryDigest) -> Result<(), BufferError>;
     /// Adds a catalog entry; its id is the next free one.
     fn add_catalog(&self, entry: CatalogEntry) -> Result<(), BufferError>;
@@ -81,18 +82,18 @@ pub trait EventBuffer: Send + Sync {
     fn catalog_entry(&self, id: CatalogId) -> Option<Arc<CatalogEntry>>;
     /// SCN of the newest whole transaction; None while empty.
     fn newest(&self) -> Option<Scn>;
-    /// Readers that start at or after this SCN are served from here; None while empty.
+    /// The buffer can serve readers that start at or after this SCN. It is `None` while the buffer is empty.
     fn oldest(&self) -> Option<Scn>;
-    /// Bytes and whole transactions held.
+    /// The number of bytes and of complete transactions in the buffer.
     fn size(&self) -> (u64, u64);
-    /// Bytes that may be held; 0: no limit.
+    /// The size limit in bytes, or 0 if there is none.
     fn limit_bytes(&self) -> u64 {
         0
     }
-    /// Gives up no sound frame after `saved` from now on, not for its limit and not for a full disk: a start needs them to bring
-    /// the ledger's checkpoint up to date.
+    /// Keeps all valid frames after `saved` from now on, even beyond the size limit or on a full disk. A
+    /// restart needs them to bring the ledger checkpoint up to date.
     fn keep_after(&self, saved: Scn);
-    /// Whether so much of it is kept for that reason that it would soon have nothing to give up.
+    /// Whether so many frames are kept for the checkpoint that the buffer will soon have none left to drop.
     fn wants_checkpoint(&self) -> bool {
         false
     }
@@ -102,7 +103,8 @@ pub trait EventBuffer: Send + Sync {
     fn sync(&self) -> Result<(), BufferError>;
 }
 
-/// Reads frames in SCN order. Parts of a large transaction are seen only once its last part is in.
+/// Reads frames in SCN order. The parts of a large transaction become visible only when its last part is
+/// stored.
 pub trait FrameReader: Send {
     /// The next frame's bytes; None if there is no newer one now.
     fn next(&mut self) -> Result<Option<FrameRef>, BufferError>;
@@ -118,7 +120,7 @@ pub enum BufferError {
     #[error("SCN {after} is no longer in the event buffer, which starts at SCN {oldest}")]
     TooOld { after: Scn, oldest: Scn },
     #[error("cannot write the event buffer at {path}: {cause}")]
-    /// `cause` says what to do, here and below.
+    /// In this variant and the next, `cause` also says what to do.
     Write { path: String, cause: String },
     #[error("the event buffer at {path} is damaged: {cause}")]
     Damaged { path: String, cause: String },
@@ -126,12 +128,12 @@ pub enum BufferError {
 
 /// A target instance, for one direction of one channel.
 pub trait Target: Send + Sync {
-    /// Takes the direction over: shuts out the old owner, raises the epoch in every mark row (creating
-    /// the rows where there are none, with `start` as watermark), and only then reads them.
+    /// Takes the direction over. It fences off the previous owner, raises the epoch in every mark row, and
+    /// only then reads the rows. Missing rows are created with `start` as their watermark.
     fn recover(&self, shards: u16, start: Option<Scn>) -> BoxFuture<'_, Result<Recovered, TargetError>>;
     /// Opens the session of a shard, under the epoch that `recover` gave.
     fn session(&self, shard: u16, epoch: Epoch) -> BoxFuture<'_, Result<Box<dyn Session>, TargetError>>;
-    /// Its sessions write only what this admits.
+    /// The target's sessions write a row only if this state admits it.
     fn ordered_tables(&self) -> Board<OrderedTables> {
         Board::default()
     }
@@ -139,7 +141,7 @@ pub trait Target: Send + Sync {
     fn cascades(&self) -> Arc<CascadeGraph> {
         Arc::default()
     }
-    /// Whether its tables have other such keys by now.
+    /// Whether the target's cascading foreign keys have changed since the last recovery.
     fn has_other_cascades(&self) -> BoxFuture<'_, Result<bool, TargetError>> {
         Box::pin(std::future::ready(Ok(false)))
     }
@@ -147,32 +149,33 @@ pub trait Target: Send + Sync {
     fn may_correct(&self) -> bool {
         true
     }
-    /// Puts on record, in `weft.conflict`, that the operator skipped the change at this SCN.
+    /// Records in `weft.conflict` that the operator skipped the change at this SCN.
     fn record_skip<'a>(&'a self, scn: Scn, what: &'a str) -> BoxFuture<'a, Result<(), TargetError>>;
     /// Durably marks tables of the channel as unverified. Call it before the doubtful change commits.
     fn mark_unverified<'a>(&'a self, _doubt: &'a Doubt) -> BoxFuture<'a, Result<(), TargetError>> {
         Box::pin(std::future::ready(Ok(())))
     }
-    /// Whether anything is there of what a statement of the source takes away.
+    /// Whether the target has any of the rows or tables that a statement of the source deletes.
     fn has_any<'a>(&'a self, _taken: &'a Taken) -> BoxFuture<'a, Result<bool, TargetError>> {
         Box::pin(std::future::ready(Ok(true)))
     }
-    /// The address of a native replica that is further behind than this. To be asked several times a second.
+    /// The address of one of the target's own replicas that lags by more than this. It is called several
+    /// times a second.
     fn lagging_replica(&self, _lag_max: Duration) -> BoxFuture<'_, Option<String>> {
         Box::pin(std::future::ready(None))
     }
-    /// Whether [`Target::rewind`] could do this. It changes nothing, and interrupts nobody.
+    /// Checks whether [`Target::rewind`] would succeed. It changes nothing, and interrupts no session.
     ///
     /// # Errors
     /// Those of `rewind`.
     fn may_rewind(&self, to: Scn) -> BoxFuture<'_, Result<(), TargetError>>;
-    /// Takes the direction over, and has its marks say that nothing behind `to` is applied, so that the next recovery
-    /// begins there. How far it had been is on record: see [`Recovered::renews_to`].
+    /// Takes the direction over and sets its marks back to `to`, so that the next recovery starts there. The
+    /// previous position is recorded; see [`Recovered::renews_to`].
     ///
     /// # Errors
-    /// `Refused` also where nothing behind `to` was ever applied.
+    /// `Refused` is also returned if nothing after `to` was ever applied.
     fn rewind(&self, to: Scn) -> BoxFuture<'_, Result<(), TargetError>>;
-    /// Takes the direction over, and has its marks say that everything up to `to` is applied.
+    /// Takes the direction over, and sets its marks as if everything up to `to` were applied.
     fn skip_to(&self, _to: Scn) -> BoxFuture<'_, Result<(), TargetError>> {
         let reason = StopCode::InternalError.because("this target cannot skip changes");
         Box::pin(std::future::ready(Err(TargetError::Refused(reason))))
@@ -186,16 +189,16 @@ pub trait Target: Send + Sync {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Recovered {
     pub epoch: Epoch,
-    /// The epoch that the marks had before.
+    /// The epoch of the marks before the recovery.
     pub before: Epoch,
-    /// Of the server that answered.
+    /// The id of the target's server.
     pub server_id: u32,
-    /// The marks of the direction's shards; empty bodies on a first start. None: no mark rows are
-    /// there and no `start` was given.
+    /// The marks of the direction's shards, which are empty on a first start. It is `None` if there are no
+    /// mark rows and no `start` was given.
     pub marks: Option<Vec<(u16, Mark)>>,
     /// Changes that an operator skipped and that may still be above the watermark.
     pub skipped: Vec<Scn>,
-    /// An operator had the direction begin again, and the target had everything up to here before.
+    /// The position that the direction had reached before an operator rewound it.
     pub renews_to: Option<Scn>,
     /// Where the target's binlog was after the epoch was raised.
     pub position: LogPosition,
@@ -204,10 +207,11 @@ pub struct Recovered {
 
 /// A shard's connection to the target. After `ConnectionLost` it is dropped.
 pub trait Session: Send {
-    /// Carries out one step. `Done`, `Retry`, `Stop` and `AwaitLedger` are not for it. `Begin`, `WriteMark` and
-    /// `Savepoint` may be done only with the next step, whose outcome then says what went wrong with them.
+    /// Carries out one step, which is never `Done`, `Retry`, `Stop` or `AwaitLedger`. `Begin`, `WriteMark`
+    /// and `Savepoint` may be deferred until the next step, whose outcome then reports their errors.
     fn run(&mut self, step: Step) -> BoxFuture<'_, Outcome>;
-    /// Between two batches: `Ok` if the session is still there and its server is one that may be written.
+    /// Checks the session between two batches. Returns `Ok` if it is still connected and its server is
+    /// writable.
     fn look(&mut self) -> BoxFuture<'_, Outcome>;
 }
 
@@ -217,7 +221,7 @@ pub enum TargetError {
     Unreachable(String),
     #[error("{0}")]
     Refused(Reason),
-    /// The server answers, but something is in the way that passes by itself.
+    /// The server is reachable, but something blocks the work temporarily.
     #[error("{0}")]
     Busy(Reason),
     /// Another owner raised the epoch above ours.
@@ -246,26 +250,25 @@ impl From<TargetError> for Stop {
     }
 }
 
-/// How far each inbound direction came, kept beside the marks: skipped and foreign transactions move
-/// the watermark too, but only here.
+/// Stores the watermark of each inbound direction on the node. It can be ahead of the marks, because skipped
+/// and filtered transactions advance it without a write to the target.
 pub trait WatermarkStore: Send + Sync {
     /// The watermark stored last for this direction, with the mark's watermark at that time.
     fn load(&self, direction: &str) -> Option<StoredWatermark>;
     fn save(&self, direction: &str, stored: StoredWatermark);
 }
 
-/// Serves history that the event buffer does not hold any more, from the source itself.
+/// Reads history from the source again that the event buffer no longer has.
 pub trait Refill: Send + Sync {
-    /// Frames after `after` (exclusive) up to `until` (inclusive), as the buffer held them: the same
-    /// SCNs and stamps, naming entries of the same catalog. The stream ends with None once everything
-    /// up to `until` was handed over.
+    /// Returns the frames after `after` (exclusive) up to `until` (inclusive), with the SCNs, stamps and
+    /// catalog ids that they had in the buffer. The stream ends with `None` after the last one.
     ///
     /// # Errors
-    /// The source cannot give them: its binlog is purged, or it is not reachable.
+    /// The source's binlog is purged, or the source is unreachable.
     fn refill(&self, after: Scn, until: Scn) -> BoxFuture<'_, Result<Box<dyn FrameStream>, SourceError>>;
 }
 
-/// Frames that take their time to come.
+/// An asynchronous stream of frames.
 pub trait FrameStream: Send {
     /// The next frame; None at the end. Not called again after None or an error.
     fn next(&mut self) -> BoxFuture<'_, Result<Option<FrameRef>, SourceError>>;

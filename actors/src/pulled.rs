@@ -1,4 +1,5 @@
-//! What a puller hands over.
+//! The items that a puller delivers to a direction: the source's transactions, its progress, and the state of
+//! the connection.
 
 use std::sync::Arc;
 
@@ -7,31 +8,31 @@ use weft_core::scn::Scn;
 use weft_core::stop::Reason;
 use weft_core::time::Micros;
 
-/// What a puller hands over, in this order: `Begins` once, and again when another server id is heard of,
-/// then deliveries in SCN order and progress between them; the others whenever they happen.
+/// One item from a puller. `Begins` comes first, and again whenever the source's server id changes.
+/// Deliveries follow in SCN order, with progress between them. The other items can come at any time.
 #[derive(Debug, Clone)]
 pub enum Pulled {
-    /// What follows begins after this (exclusive); server id of the source's server, 0: not known yet.
+    /// The stream starts after this SCN (exclusive). `server_id` is that of the source's server, or 0 if it
+    /// is not known yet.
     Begins { after: Scn, server_id: u32 },
-    /// A frame; the bytes that it takes of the window until they are given back by
-    /// [`PullControl::credit`].
+    /// A frame, and the bytes of the window that it occupies until [`PullControl::credit`] returns them.
     Delivery(Arc<Delivery>, u64),
-    /// Everything up to `scn` (inclusive) was handed over, as far as it was wanted. `source_time` is
-    /// [`Micros::ZERO`] while the server has not read anything on this connection; `sent_at` is the
-    /// serving node's clock; `behind_bytes` what the source's binlog is ahead of `scn`.
+    /// All wanted changes up to `scn` (inclusive) were delivered. `source_time` is [`Micros::ZERO`] until the
+    /// serving node has read something on this connection. `sent_at` is the time on that node's clock.
+    /// `behind_bytes` is how far the source's binlog extends beyond `scn`.
     Progress { scn: Scn, source_time: Micros, sent_at: Micros, behind_bytes: u64 },
-    /// Everything that the source passes on and that was older than `floor` at its origin was handed over
-    /// up to `scn`.
+    /// All relayed changes that are older than `floor` at their origin are at or before `scn`.
     Floor { scn: Scn, floor: Micros },
-    /// A large transaction was cut off: the parts of it that were handed over are void and come again,
-    /// after `after`. Their bytes are still the consumer's to give back.
+    /// A large transaction was interrupted. Its delivered parts are invalid, and the stream restarts after
+    /// `after`. The consumer must still return their credit.
     Restarted { after: Scn },
-    /// The source's node stands still until it gets credit: [`PullControl::widen`] if more is needed.
+    /// The source's node is waiting for credit. Call [`PullControl::widen`] if a larger window is needed.
     OutOfCredit,
-    /// The source's node cannot be reached or the connection ended; said once until the reason
-    /// changes or frames come again.
+    /// The source's node cannot be reached, or the connection has ended. It is sent once, until the reason
+    /// changes or frames arrive again.
     Disconnected { reason: Reason },
-    /// The source's node refused, or (`retry`) cannot serve this pull now; said as `Disconnected` is. Both
-    /// are tried again for ever. A puller that panics says so this way too, and ends.
+    /// The source's node has refused the pull, or cannot serve it at the moment if `retry` is true. It is
+    /// sent once, like `Disconnected`, and the puller keeps retrying in both cases. A puller that panics also
+    /// sends this, and then ends.
     Refused { reason: Reason, retry: bool },
 }

@@ -1,5 +1,5 @@
-//! What a node says of the deployment: the JSON of `GET /v1/status`, and the parts of it that nodes
-//! tell each other. Names and order of the fields are a contract with users' scripts.
+//! The JSON of `GET /v1/status`, which describes the whole deployment. Nodes also send parts of it to each
+//! other. Users' scripts depend on the names and the order of the fields.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
-//! Starts tasks behind a box.
+//! Spawns tokio tasks as boxed futures, and reports panics in tasks that the node cannot run without.
 //!
-//! tokio compiles its machinery of tasks four times over for each type of future that it is given. Boxed, all futures
-//! with one output are one type, at the price of an allocation a task.
+//! tokio compiles four copies of its task code for each type of future. Boxed futures with the same output
+//! share one type, which saves compile time at the cost of one allocation per task.
 
 use std::sync::LazyLock;
 
@@ -14,7 +14,7 @@ use crate::caught::{Panicked, caught};
 /// The first [`vital`] work of the process that has panicked.
 static BROKEN: LazyLock<watch::Sender<Option<BrokenTask>>> = LazyLock::new(watch::Sender::default);
 
-/// Why a node cannot go on.
+/// A [`vital`] task has panicked, so the node must exit.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the task for {what} crashed: {cause}; the node exits so that other nodes can take over, so start it \
@@ -38,7 +38,8 @@ pub fn spawn_in<T: Send + 'static>(
     set.spawn(task.boxed())
 }
 
-/// Work that nobody waits for, and without which a node would go on showing what was true when it ended.
+/// Runs work that no other task waits for, but without which the node would keep showing outdated state. A
+/// panic is reported to [`broken`].
 pub async fn vital(what: &'static str, work: impl Future<Output = ()>) {
     if let Err(cause) = caught(work).await {
         BROKEN.send_modify(|first| _ = first.get_or_insert(BrokenTask { what, cause }));

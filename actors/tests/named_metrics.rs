@@ -1,4 +1,5 @@
-//! Dashboards and alerts name only what the code declares.
+//! Checks that the dashboards and alerts use only declared metrics and labels, and that the code sets every
+//! declared metric.
 
 use std::path::Path;
 

@@ -1,4 +1,5 @@
-//! The archive as the dump of a server that has purged what is asked for, or is gone.
+//! Presents the binlog archive as a binlog dump of one server. Capture and refills use it when that server
+//! has purged the files that they need, or is gone.
 
 use std::sync::Arc;
 
@@ -17,8 +18,8 @@ use super::reader::{ArchiveReadError, ArchiveReader, ReadProgress};
 use crate::ports::archive::Archive;
 use crate::ports::{ArchivedStretch, EventStream, SourceError, StreamFrom};
 
-/// The events of one server as it would send them. They end with `Unreachable` where the archive has no more of that
-/// server's: the rest is to be asked of the server.
+/// The archived events of one server, as that server would send them. The stream ends with `Unreachable`
+/// after the last one, and the caller must then ask the server for the rest.
 struct ArchivedHistory {
     reader: ArchiveReader,
     server_id: u32,
@@ -27,7 +28,7 @@ struct ArchivedHistory {
     canonical: Events,
 }
 
-/// None: the archive has nothing of that server's behind this place, or not all.
+/// Returns `None` if the archive has none, or only some, of that server's events after this position.
 pub fn open(archive: &Arc<dyn Archive>, from: &StreamFrom, server_id: u32) -> Option<ArchivedStretch> {
     let listing = archive.listing();
     let (terms, file, position) = find(&listing, from, server_id)?;
@@ -62,7 +63,7 @@ impl ArchivedHistory {
         };
         self.sent.clear();
         while self.sent.is_empty() {
-            // Nothing is lost where the caller gives up here.
+            // The caller can cancel at this await without losing events.
             tokio::task::yield_now().await;
             match self.reader.read(&mut self.sent) {
                 Ok(_) if self.reader.dump().file().server.server_id != self.server_id => return Err(ended()),

@@ -1,11 +1,12 @@
-//! Readers of a node's archive of binlog files. They wait for the disk where they stand: a piece at a time.
+//! Reads a node's archive of binlog files, for replicas and for Weft's own capture. The readers block on the
+//! disk, but only for one small piece at a time.
 //!
-//! | file | what |
+//! | Module | Contents |
 //! |---|---|
-//! | `pieces` | some bytes of one file |
-//! | `reader` | a dump: from file to file, and on as the archive grows |
-//! | `search` | the GTIDs at a place, and the place where another server's history parts |
-//! | `history` | the archive in the place of a server that has purged what Weft itself needs |
+//! | `pieces` | Reads one file in pieces. |
+//! | `reader` | Produces a binlog dump that continues from file to file, and follows the archive as it grows. |
+//! | `search` | Finds the GTIDs at a position, and the position at which another server's history diverges. |
+//! | `history` | Stands in for a server that has purged the binlog that Weft itself needs. |
 
 pub mod history;
 pub mod pieces;

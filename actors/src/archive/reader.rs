@@ -1,4 +1,5 @@
-//! Reads the archive for one dump.
+//! Produces the events of one binlog dump from the archive. It continues from file to file, and can wait for
+//! the archive to grow.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,26 +18,26 @@ use super::pieces::FilePieces;
 use crate::ports::StoreError;
 use crate::ports::archive::{Archive, ListingWatch};
 
-/// Why a dump ends, or does not begin.
+/// Why a dump ends or cannot start.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum ArchiveReadError {
-    /// For good.
+    /// A permanent error.
     #[error(transparent)]
     Dump(#[from] DumpError),
-    /// Here and now: the client is to ask again.
+    /// A temporary error at this node. The client should try again.
     #[error("the client requested a binlog position that this node's archive has not reached yet")]
     Ahead,
     #[error(transparent)]
     Store(#[from] StoreError),
 }
 
-/// How far a read has come.
+/// The result of one read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReadProgress {
     More,
     /// There is no more until the archive has [changed](ArchiveReader::changed).
     CaughtUp,
-    /// The client has got all that it asked for.
+    /// The client has received everything that it requested.
     Done,
 }
 
@@ -45,18 +46,18 @@ pub struct ArchiveReader {
     listing: ListingWatch,
     bound: ReaderBound,
     dump: ServedDump,
-    /// Where it goes on, unless that is in the file that is open.
+    /// The next file and position, unless reading continues in the open file.
     next: Option<(ArchiveFile, u64)>,
     open: Option<(FilePieces, EventCutter)>,
-    /// So far the open file could be read when it was looked at last.
+    /// The readable length of the open file when the listing was last checked.
     readable: u64,
 }
 
 impl ArchiveReader {
-    /// Waits so long for the archive to get to where the client is.
+    /// Opens a dump, and waits up to `patience` for the archive to reach the client's position.
     ///
     /// # Errors
-    /// It does not, or has not that place.
+    /// The archive does not reach that position in time, or does not have it.
     pub async fn open(
         archive: Arc<dyn Archive>,
         terms: DumpTerms,
@@ -78,7 +79,7 @@ impl ArchiveReader {
         }
     }
 
-    /// At a place that was found.
+    /// Opens a dump at a position that has already been found.
     pub fn at(
         archive: Arc<dyn Archive>,
         terms: DumpTerms,
@@ -100,15 +101,15 @@ impl ArchiveReader {
         self.archive.listing().onward(self.dump.place(), self.bound) != Onward::Wait || self.next.is_some()
     }
 
-    /// Cancel-safe.
+    /// Waits until the archive changes. Cancel-safe.
     pub async fn changed(&mut self) {
         self.listing.changed().await;
     }
 
-    /// Adds to `out` what comes of the next piece, which may be nothing.
+    /// Reads the next piece and appends its events to `out`. There may be none.
     ///
     /// # Errors
-    /// The dump ends behind what is in `out`.
+    /// The dump ends after the events in `out`.
     pub fn read(&mut self, out: &mut Events) -> Result<ReadProgress, ArchiveReadError> {
         self.step(out).map_err(|error| match error {
             ArchiveReadError::Dump(DumpError::Event(cause)) => {
@@ -132,7 +133,7 @@ impl ArchiveReader {
         let listing = self.listing.look();
         match listing.onward(place, self.bound) {
             Onward::Read(end) => self.readable = end,
-            // It was given up while it was read.
+            // The file was deleted while it was being read, but the open handle still works.
             Onward::Missing if place.position < self.readable => {}
             Onward::Missing if self.dump.could_begin_in(&listing) => return Err(ArchiveReadError::Ahead),
             Onward::Missing => return Err(DumpError::Missing { file: file() }.into()),

@@ -1,4 +1,5 @@
-//! Questions that take a look at every transaction of a file.
+//! Searches that scan the transactions of an archived binlog file: for the GTIDs at a position, and for the
+//! position at which a server's history diverges from the archive.
 
 use weft_core::archive::file::{ArchiveFile, ArchivePlace};
 use weft_core::archive::scan::{FileScanner, ScannedTransaction, WholeEnd};
@@ -9,10 +10,11 @@ use super::pieces::FilePieces;
 use crate::ports::StoreError;
 use crate::ports::archive::Archive;
 
-/// What is whole of a file up to a position, and before the first transaction that does not pass.
+/// Scans a file up to `end`, or up to the first transaction for which `passes` is false. Returns where the
+/// last complete transaction before that ends.
 ///
 /// # Errors
-/// Here and below: the file cannot be read.
+/// This function and the others fail if the file cannot be read.
 pub async fn scan(
     archive: &dyn Archive,
     file: &ArchiveFile,
@@ -32,7 +34,7 @@ pub async fn scan(
     Ok(scanner.whole().clone())
 }
 
-/// The GTIDs before a position; None: the history has no such place.
+/// Returns the GTIDs before a position, or `None` if the archive does not have that position.
 pub async fn gtids_at(
     archive: &dyn Archive,
     name: &str,
@@ -43,7 +45,8 @@ pub async fn gtids_at(
     Ok(Some(scan(archive, &file, position, |_| true).await?.gtids.position().clone()))
 }
 
-/// Up to where a server has the archive's history, and the GTIDs there; None: not even its beginning.
+/// Returns the position up to which the server has the archive's history, and the GTIDs there. Returns `None`
+/// if the server lacks even the start.
 pub async fn parting(
     archive: &dyn Archive,
     server: &Candidate,

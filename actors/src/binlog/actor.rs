@@ -1,4 +1,6 @@
-//! The replicator actor: the life and the state of one instance's capture.
+//! The replicator actor, which captures one instance on the node that serves it. It runs capture in a task
+//! and restarts it with a backoff. It also runs the background tasks that write heartbeats and ledger
+//! checkpoints.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -22,22 +24,23 @@ use crate::task;
 
 /// The pause before capture is tried again.
 const RETRY: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(3));
-/// A capture that has read nothing for so long is not waited for when the node ends.
+/// When the node shuts down, it stops waiting for a capture that has read nothing for this long.
 const READS_NO_MORE: Duration = Duration::from_secs(2);
 
 /// Messages to a replicator.
 pub enum ReplicatorMessage {
-    /// From the replicator's own timer: find where to go on, and capture.
+    /// Sent by the replicator's own timer: find the resume position and start capture.
     Begin,
-    /// From the replicator's own timer, every second: bring the gauges up to date.
+    /// Sent by the replicator's own timer every second, to update the gauges.
     Tick,
-    /// From the capture task of this incarnation: it ended, always for a reason. The flag says
-    /// whether it had captured anything.
+    /// The capture task of this incarnation has ended with an error. The flag says whether it captured
+    /// anything.
     Ended { incarnation: u64, error: CaptureError, got_on: bool },
-    /// From the same task: it panicked. The actor ends, and what is durable is gone on with.
+    /// The capture task has panicked. The actor ends, and its successor resumes from what is on disk.
     Broken,
-    /// From a node that ends with nobody to take over: write no more heartbeats, and answer once the binlog is read to where
-    /// it ends now, or cannot be. What is purged unread is a gap, be it only a heartbeat.
+    /// The node is shutting down and no other node can take over. The replicator stops writing heartbeats,
+    /// and replies once it has read the binlog to its current end or cannot do so. Anything that is purged
+    /// unread causes a gap, even a heartbeat.
     ReadToEnd(RpcReplyPort<()>),
 }
 
@@ -46,15 +49,16 @@ pub struct Replicator;
 pub struct ReplicatorState {
     args: Arc<ReplicatorArgs>,
     incarnation: u64,
-    /// The capture of this incarnation. Ends with the state, as the helpers do.
+    /// The capture task of this incarnation. It is aborted when the state is dropped, as the helpers are.
     capture: JoinSet<()>,
     helpers: JoinSet<()>,
-    /// To write a heartbeat.
+    /// A task must hold this lock to write a heartbeat.
     turn: Arc<Mutex<()>>,
     gauges: SourceGauges,
     /// How many captures in a row have ended without progress.
     failures: u32,
-    /// The last capture, be it of an actor before this one, ended for a reason that does not pass by itself.
+    /// The last capture ended with an error that needs an operator. That capture may have belonged to an
+    /// earlier actor.
     stands: bool,
 }
 
@@ -70,10 +74,10 @@ impl Actor for Replicator {
     ) -> Result<ReplicatorState, ActorProcessingErr> {
         myself.cast(ReplicatorMessage::Begin)?;
         myself.send_interval(Duration::from_secs(1), || ReplicatorMessage::Tick);
-        // Whoever ends in order captures no more.
+        // An orderly stop clears `captures`, so the flag is still set only if the previous actor crashed.
         let died = args.board.get();
         let stands = died.captures && died.standstill.is_some();
-        // An operator's word to an earlier capture was about a gap that another node may have passed since.
+        // An earlier request to resynchronize concerned a gap that another node may have passed since.
         args.board.update(|status| {
             (status.captures, status.is_superseded, status.begins_anew) = (true, false, false)
         });
@@ -117,8 +121,8 @@ impl Actor for Replicator {
         _myself: ActorRef<ReplicatorMessage>,
         state: &mut ReplicatorState,
     ) -> Result<(), ActorProcessingErr> {
-        // Another actor may go on with the buffer and the ledger once this one has stopped, so that nothing
-        // of it may run on. Whoever waits for that alone need not wait for the checkpoint.
+        // Another actor may use the buffer and the ledger once this one has stopped, so none of its tasks may
+        // keep running. The status is updated first, so that a caller need not wait for the checkpoint.
         state.capture.shutdown().await;
         state.args.board.update(|status| (status.captures, status.running) = (false, false));
         state.helpers.shutdown().await;
@@ -194,7 +198,8 @@ impl ReplicatorState {
         myself.send_after(RETRY.after(self.failures), || ReplicatorMessage::Begin);
     }
 
-    /// They go on for ever: without them nothing would tell how late changes are, or nothing would be forgotten.
+    /// Checks that the helper tasks still run. Without them, lag would not be measured and old stamps would
+    /// not be deleted.
     ///
     /// # Errors
     /// One of them panicked.
@@ -202,7 +207,8 @@ impl ReplicatorState {
         self.helpers.try_join_next().map_or(Ok(()), |ended| ended)
     }
 
-    /// Says why the actor ends. Until one gets on that is started after it, other nodes do better.
+    /// Reports that capture has crashed, and returns the message. Other nodes are preferred until a later
+    /// capture makes progress.
     fn broke(&self) -> &'static str {
         const WHY: &str = "capture crashed on this node. Restart the node if it does not resume, and \
                            please report this bug";
@@ -215,11 +221,12 @@ impl ReplicatorState {
     }
 }
 
-/// One life of the capture: from finding its place to the error that ends it.
+/// Runs one incarnation of capture, from finding its resume position to the error that ends it.
 async fn life(args: &Arc<ReplicatorArgs>, stands: bool) -> CaptureError {
     let Err(error) = async { capture::run(args, resume::find_place(args).await?, stands).await }.await;
-    // GTIDs that passed without a frame are in the checkpoint alone. A server that lacks them is to be refused after a
-    // kill as well: the archive, which has them, goes on when capture does.
+    // Only the checkpoint records the GTIDs of transactions that produced no frame. A server that lacks them
+    // must be refused even after this process is killed, because the archive has them and resumes when
+    // capture does.
     if !stands && error.needs_a_person() && !error.is_of_this_node() {
         Checkpoints::of(args).write_or_log().await;
     }
@@ -233,7 +240,7 @@ mod tests {
     use crate::testing::site::SiteNode;
     use crate::testing::store::ModelStore;
 
-    /// It began anew without a gap, and so made one.
+    /// A leftover request once restarted capture although there was no gap, and thereby created one.
     #[tokio::test(start_paused = true)]
     async fn a_node_that_captures_again_has_forgotten_that_it_was_to_begin_anew() {
         let node = SiteNode::start("a", Arc::new(ModelBuffer::default()), ModelStore::default());
@@ -242,7 +249,7 @@ mod tests {
         assert!(!node.args.board.get().begins_anew);
     }
 
-    /// Otherwise it would look as if it ran, and no other node would take over.
+    /// Otherwise capture would appear to be running, and no other node would take over.
     #[tokio::test(start_paused = true)]
     async fn a_capture_that_panics_ends_its_actor_and_says_that_other_nodes_do_better() {
         let (buffer, store) = (Arc::new(ModelBuffer::default()), ModelStore::default());

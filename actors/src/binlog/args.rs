@@ -1,4 +1,5 @@
-//! What a replicator is made with.
+//! The settings, ports and shared state of one instance's capture. The replicator, the follower and the
+//! readers of the event buffer all share one [`ReplicatorArgs`].
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -26,17 +27,19 @@ use crate::ports::{CaptureStore, Clock, EventBuffer, Source, StoreError};
 use crate::trace::source::SourceTrace;
 use crate::upgrade::UpgradeGate;
 
-/// How far capture came.
+/// The position that capture has reached.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Reached {
-    /// Everything up to here is in the event buffer.
+    /// Everything up to this SCN is in the event buffer.
     pub scn: Scn,
-    /// What is in the buffer up to `scn`, and what passed since without a frame: never more.
+    /// The GTIDs of the buffer's transactions up to `scn`, and of later ones that produced no frame. It never
+    /// contains more.
     pub gtids: GtidPosition,
 }
 
 impl Reached {
-    /// The next transaction of the buffer, or the next part of one, was read.
+    /// Advances the position past the buffer's next transaction. A part of a large transaction counts only if
+    /// it is the last one.
     pub fn pass(&mut self, transaction: &Transaction) {
         if let Some(scn) = transaction.completes().filter(|scn| *scn > self.scn) {
             self.scn = scn;
@@ -44,10 +47,11 @@ impl Reached {
         }
     }
 
-    /// Passes all frames that may have left versions in this image: a ledger has them before anybody is told, and before the disk.
+    /// Advances the position past all frames that may have left versions in this ledger image. The ledger
+    /// gets a frame's versions before the frame is announced or written to disk.
     ///
     /// # Errors
-    /// The disk does not take them, or they cannot be read.
+    /// The frames cannot be written to disk, or cannot be read.
     pub(crate) fn cover(&mut self, image: &Checkpoint, buffer: &dyn EventBuffer) -> Result<(), CaptureError> {
         buffer.publish()?;
         let to = image.scn().min(buffer.newest().unwrap_or(Scn::ZERO));
@@ -69,13 +73,13 @@ impl Reached {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Outgoing {
     pub channel: String,
-    /// Where it is told to begin; None: now.
+    /// The configured start position. `None` means now.
     pub start: Option<StartAt>,
 }
 
-/// What a replicator and everything that belongs to it is made with.
+/// The arguments of a replicator, which its tasks, the follower and the readers share.
 pub struct ReplicatorArgs {
-    /// Full name, `site.instance`.
+    /// The full name of the instance, `site.instance`.
     pub instance: String,
     pub id: InstanceId,
     pub source: Source,
@@ -87,50 +91,51 @@ pub struct ReplicatorArgs {
     pub wanted: Vec<TableFilter>,
     /// The feeds of this instance.
     pub feeds: CapturedFeeds,
-    /// Those whose rows it merges.
+    /// The tables whose conflicting rows are merged at this instance.
     pub merges: Vec<TableFilter>,
-    /// Channels that read from this instance: their starts are stored before capture begins.
+    /// The channels that read from this instance. Their start positions are stored before capture begins.
     pub outgoing: Vec<Outgoing>,
-    /// None: no heartbeats.
+    /// The interval between heartbeats. `None` turns them off.
     pub heartbeat: Option<Duration>,
     /// Three or more instances replicate both ways, so its stamps must [leave room](weft_core::ledger::answers::room_mark).
     pub leaves_room: bool,
-    /// Decides the formats of what followers are sent.
+    /// Decides in which formats data is sent to followers.
     pub upgrade: UpgradeGate,
     pub conflict_window: Duration,
-    /// Source time up to which every inbound channel has applied: younger entries stay.
+    /// Returns the source time up to which every inbound channel has applied changes. Newer ledger entries
+    /// must not expire.
     pub inbound_time: Arc<dyn Fn() -> Micros + Send + Sync>,
     pub checkpoint_interval: Duration,
     /// An open transaction larger than this goes to disk, in bytes.
     pub spill_bytes: usize,
-    /// Raised after each frame.
+    /// The SCN of the newest frame. Readers watch it to learn about new frames.
     pub newest: watch::Sender<Scn>,
     pub reached: Board<Reached>,
-    /// Where each outgoing channel begins, once it is stored; or why it cannot begin there.
+    /// The stored start of each outgoing channel, or the reason why the channel cannot start there.
     pub starts: Board<HashMap<String, Result<Scn, Reason>>>,
-    /// Where pulls began.
+    /// The positions at which other nodes have started to pull.
     pub readers: watch::Sender<ReaderPlaces>,
     pub board: Board<SourceHealth>,
     pub trace: SourceTrace,
 }
 
 impl ReplicatorArgs {
-    /// No change that was captured of the instance has a later time, unless a clock was ahead.
+    /// An upper bound for the version time of all captured changes, unless a clock was ahead.
     pub(super) fn versions_to(&self) -> Micros {
         let heartbeat = self.ledger.read().heartbeat().unwrap_or_else(|| self.clock.now());
-        // What was written while no node ran has no heartbeat behind it.
+        // No heartbeat follows the changes that were written while no node was running.
         let recorded = self.ledger.newest_time().min(self.clock.now());
         heartbeat.max(recorded).max(self.board.get().raised_stamp)
     }
 
-    /// The server of this epoch lacks what was captured of it.
+    /// Records on disk that the server of this epoch has lost transactions that were captured from it.
     pub(super) fn remember_loss(&self, epoch: u32) -> Result<(), StoreError> {
         let mut files = self.store.log_files()?;
         files.lose(epoch);
         self.store.save_log_files(&files)
     }
 
-    /// The SCN that holds all that was captured.
+    /// The SCN that covers everything captured so far.
     pub fn tip(&self) -> Scn {
         self.buffer.newest().unwrap_or_else(|| self.reached.get().scn)
     }

@@ -1,4 +1,5 @@
-//! The capture: reads the dump, and lets each transaction through [`Pipe`] into the event buffer.
+//! The main loop of capture. It reads the binlog dump, passes the events through a [`Pipe`], appends the
+//! resulting frames to the event buffer, and notifies the readers.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -26,19 +27,21 @@ use super::status::clock_skew_us;
 use crate::ports::{BufferError, EventBuffer};
 use crate::task;
 
-/// How often a full disk is tried again.
+/// The pause before a write to a full disk is retried.
 const DISK_RETRY: Duration = Duration::from_secs(1);
-/// Of so many tries that fail one is told: the log may be on the same disk.
+/// Only one in this many failed writes is logged, because the log may be on the same disk.
 const TOLD_EVERY: u64 = 60;
 
-/// A capture that met nothing for so long would have met again what the one before ended at.
+/// If capture runs this long without an error, the error that stopped the previous capture is considered
+/// fixed.
 const MEETS_NOTHING_FOR: Duration = Duration::from_secs(3);
 
-/// Captures from `place` until something ends it. `stands`: the capture before it ended there for a reason that does not
-/// pass by itself, which holds until this one has got past it, or met nothing for a while.
+/// Captures from `place` until an error occurs. `stands` says that the previous capture stopped at this
+/// position with an error that needs an operator. That error is reported until capture has passed the
+/// position, or has run for a while without failing.
 ///
 /// # Errors
-/// Always ends with one.
+/// The function only ever returns with an error.
 pub async fn run(
     args: &Arc<ReplicatorArgs>,
     place: Place,
@@ -57,7 +60,8 @@ pub async fn run(
     let (reached, server_id) = (args.reached.clone(), place.server_id);
     let last = move || LastCaptured { server_id, gtids: reached.get().gtids };
     let mut moved = args.source.reader.moved(Arc::new(last));
-    // A task of its own: it would keep the connection that the pipe asks by while it is not polled.
+    // The check runs as a separate task. As a future, it would hold the pipe's metadata connection while it
+    // is not polled.
     let mut beyond = JoinSet::new();
     task::spawn_in(&mut beyond, readers::one_is_beyond(args.clone(), place.epoch, server_id));
     loop {
@@ -73,7 +77,7 @@ pub async fn run(
         };
         args.trace.read();
         pipe.take(events, &mut output).await?;
-        // Who is told how far capture came takes that for the end of the buffer.
+        // Readers take the announced position for the end of the buffer, so the frames are published first.
         output.store(|buffer| buffer.publish()).await?;
         metrics.read(events.len(), events.bytes());
         if stands && pipe.engine().position() > began_at {
@@ -81,7 +85,7 @@ pub async fn run(
             gets_on(args);
         }
         tell(args, pipe.engine());
-        // Whoever was just told of them waits in this thread's queue, where no other thread looks.
+        // The readers that were just woken are in this thread's queue, and no other thread can run them.
         tokio::task::yield_now().await;
     }
 }
@@ -94,7 +98,7 @@ fn gets_on(args: &ReplicatorArgs) {
     });
 }
 
-/// Tells the readers of buffer and ledger how far the capture came.
+/// Notifies the readers of the event buffer and the ledger of the position that capture has reached.
 fn tell(args: &ReplicatorArgs, engine: &CaptureEngine) {
     let position = engine.position();
     args.ledger.announce(position);
@@ -124,7 +128,7 @@ struct ToBuffer {
 }
 
 impl ToBuffer {
-    /// Tries until the disk takes it.
+    /// Retries the write until the disk accepts it.
     async fn store(
         &self,
         write: impl Fn(&dyn EventBuffer) -> Result<(), BufferError>,
@@ -183,7 +187,8 @@ impl Output for ToBuffer {
     }
 }
 
-/// Drops entries that are older than the conflict window by binlog time, one stretch a heartbeat.
+/// Drops the ledger entries that are older than the conflict window, in binlog time. Each heartbeat sweeps a
+/// part of the ledger.
 fn expire(args: &ReplicatorArgs, leaps: &mut LeapGuard, heartbeat: Micros) {
     let window_us = args.conflict_window.as_micros() as u64;
     let inbound = (args.inbound_time)();

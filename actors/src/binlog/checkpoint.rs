@@ -1,9 +1,9 @@
-//! Ledger checkpoints: so that a start does not read the whole buffer again.
+//! Saves and loads ledger checkpoints, so that a node need not read the whole event buffer when it starts.
 //!
-//! A checkpoint is how far capture had come, `SCN GTIDs` as text, and an image of the ledger between two transactions. The
-//! image has every frame up to its own SCN, and none behind that of the text. It is saved only once these frames are durable,
-//! so that no version outlives the transaction that made it. The event buffer keeps all frames behind the image's SCN, so that
-//! the two together are the ledger at any instant.
+//! A checkpoint consists of the capture position, as the text `SCN GTIDs`, and an image of the ledger between
+//! two transactions. The image includes every frame up to its own SCN, and none after the SCN in the text. It
+//! is saved only once these frames are durable, so that no version outlives the transaction that created it.
+//! The event buffer keeps all frames after the image's SCN, so the ledger can always be rebuilt from the two.
 
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
@@ -21,16 +21,17 @@ use crate::board::Board;
 use crate::offload::offload;
 use crate::ports::{CaptureStore, EventBuffer, StoreError};
 
-/// How often it is looked whether one is wanted, and whether the transaction that is being recorded has ended.
+/// How often the task checks whether a checkpoint is due, and whether the transaction that is being recorded
+/// has ended.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// What writing checkpoints needs.
+/// Writes the ledger checkpoints of one instance.
 #[derive(Clone)]
 pub struct Checkpoints {
     pub ledger: Arc<SharedLedger>,
     pub buffer: Arc<dyn EventBuffer>,
     pub store: Arc<dyn CaptureStore>,
-    /// Kept by the capture, or by the copy.
+    /// The replicator or the follower keeps this position up to date.
     pub reached: Board<Reached>,
 }
 
@@ -44,7 +45,7 @@ impl Checkpoints {
         }
     }
 
-    /// Writes a checkpoint every `interval`, and sooner where the buffer wants one, for ever.
+    /// Writes a checkpoint every `interval`, or sooner if the event buffer needs one. It never returns.
     pub async fn keep_writing(self, interval: Duration) {
         let (mut written, mut due) = (None, Instant::now() + interval);
         loop {
@@ -75,11 +76,12 @@ impl Checkpoints {
         CheckpointAttempt::Failed
     }
 
-    /// Writes one checkpoint: the SCN that it holds. None: a transaction is being recorded just now, the ledger is not
-    /// restored yet, a loss of versions is not reported yet, or what the node holds is void, and the checkpoint before stays.
+    /// Writes one checkpoint and returns its SCN. It returns `None` and keeps the previous checkpoint if a
+    /// transaction is being recorded, the ledger is not restored yet, a loss of versions is not reported yet,
+    /// or the node's history is being replaced.
     ///
     /// # Errors
-    /// The data directory cannot be written; the checkpoint before stays.
+    /// The data directory cannot be written. The previous checkpoint is kept.
     pub fn write(&self) -> Result<Option<Scn>, StoreError> {
         let saving = self.ledger.saving();
         let knows_nothing = self.reached.get().scn == Scn::ZERO;
@@ -88,13 +90,14 @@ impl Checkpoints {
         if knows_nothing || hides_loss || self.store.is_void()? { Ok(None) } else { self.save(&saving) }
     }
 
-    /// As [`Checkpoints::write`], for a copy that is whole but for this.
+    /// Like [`Checkpoints::write`], for a copied history that lacks only its checkpoint.
     pub(super) fn write_first(&self) -> Result<Option<Scn>, StoreError> {
         self.save(&self.ledger.saving())
     }
 
     pub(super) fn save(&self, _saving: &MutexGuard<'_, ()>) -> Result<Option<Scn>, StoreError> {
-        // Before the ledger: the frames between the two are read again at a start, and none is left out.
+        // The position is read before the ledger. A restart then replays the frames between the two, and
+        // misses none.
         let mut reached = self.reached.get();
         let recorded_to = reached.scn;
         let mut image = {
@@ -122,7 +125,7 @@ pub(super) enum CheckpointAttempt {
     Failed,
 }
 
-/// Why there is no checkpoint to start from.
+/// Why the checkpoint cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     #[error(transparent)]
@@ -131,17 +134,18 @@ pub enum LoadError {
     Damaged(#[from] CheckpointError),
     #[error("the ledger checkpoint is truncated")]
     Short,
-    /// Its image has all frames up to `image`.
+    /// The checkpoint includes all frames up to `image`, but the event buffer ends earlier.
     #[error("the event buffer has lost transactions that the ledger checkpoint includes")]
     Ahead { image: Scn, horizon: Micros, reached: Reached },
 }
 
 pub type Loaded = Result<Option<(Ledger, Reached)>, LoadError>;
 
-/// Loads the newest checkpoint, for a buffer that ends at `newest`; None if there is none.
+/// Loads the newest checkpoint, for an event buffer that ends at `newest`. Returns `None` if there is no
+/// checkpoint.
 ///
 /// # Errors
-/// It cannot be read, is damaged, or does not go with that buffer.
+/// The checkpoint cannot be read, is damaged, or does not match the buffer.
 pub fn load(store: &dyn CaptureStore, newest: Option<Scn>) -> Loaded {
     let Some(chunks) = store.load_ledger()? else { return Ok(None) };
     let mut chunks = chunks.into_iter();
@@ -158,7 +162,7 @@ pub fn load(store: &dyn CaptureStore, newest: Option<Scn>) -> Loaded {
     Ok(Some((ledger, reached)))
 }
 
-/// What the first chunk of a checkpoint says.
+/// Parses the capture position in the first chunk of a checkpoint.
 pub fn read_reached(text: &[u8]) -> Option<Reached> {
     let (scn, gtids) = std::str::from_utf8(text).ok()?.split_once(' ')?;
     Some(Reached { scn: scn.parse().ok()?, gtids: gtids.parse().ok()? })

@@ -1,4 +1,5 @@
-//! Gives rows that were read for a copy their place in the captured history.
+//! Assigns an SCN to the rows that a table copy has read at the source. The direction uses that SCN to order
+//! the rows among the replicated changes.
 
 use std::time::Duration;
 
@@ -12,7 +13,8 @@ use super::args::ReplicatorArgs;
 
 const CAPTURED_WITHIN: Duration = Duration::from_secs(3);
 
-/// `position` is where the binlog of that server ended behind the read. None: capture does not get there.
+/// Makes a chunk of the rows. `position` is the server id and the end of its binlog after the rows were read.
+/// Returns `None` if capture does not reach that position in time.
 pub async fn seal(args: &ReplicatorArgs, mut rows: ChunkRows, position: (u32, LogPosition)) -> Option<Chunk> {
     let high = captured_up_to(args, position).await?;
     let catalog = args.buffer.catalog();
@@ -24,7 +26,8 @@ pub async fn seal(args: &ReplicatorArgs, mut rows: ChunkRows, position: (u32, Lo
     Some(Chunk { rows, format, high, read_at: args.clock.now() })
 }
 
-/// The same for rows of a snapshot that has exactly the changes up to `position`, which becomes the chunk's SCN.
+/// Like [`seal`], for rows of a snapshot that has exactly the changes up to `position`. That position becomes
+/// the chunk's SCN.
 pub async fn seal_snapshot(
     args: &ReplicatorArgs,
     rows: ChunkRows,
@@ -36,7 +39,8 @@ pub async fn seal_snapshot(
     Some(Chunk { high: Scn::of_transaction(server.epoch, at.log_index, at.log_pos), ..chunk })
 }
 
-/// An SCN that holds all up to that place in the binlog of that server. None: capture does not get there.
+/// Returns an SCN that covers this server's binlog up to the position, or `None` if capture does not reach it
+/// in time.
 pub async fn captured_up_to(args: &ReplicatorArgs, (server_id, position): (u32, LogPosition)) -> Option<Scn> {
     args.ledger.passed(server_id, position, CAPTURED_WITHIN).await.then(|| args.tip())
 }

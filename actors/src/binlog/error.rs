@@ -1,4 +1,5 @@
-//! Why a capture ends.
+//! The errors that end a capture. Their methods tell whether an operator is needed, and whether another node
+//! could do better.
 
 use std::fmt::Display;
 
@@ -8,7 +9,8 @@ use weft_core::stop::{Reason, StopCode};
 
 use crate::ports::{BufferError, SourceError, StoreError};
 
-/// Why a capture ended. All are tried again; [`CaptureError::reason`] says what a person must do.
+/// Why a capture ended. Capture is retried after every error, and [`CaptureError::reason`] says what an
+/// operator must do.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum CaptureError {
     #[error(transparent)]
@@ -21,7 +23,8 @@ pub enum CaptureError {
     Engine(#[from] EngineError),
     #[error("server {0} is no longer the instance's primary. Capture continues on the new primary")]
     Moved(u32),
-    /// What was held is set back, and capture begins where the instance says.
+    /// Another node has started a new epoch. This node's history was rolled back, and capture resumes at the
+    /// start of that epoch.
     #[error("{0}")]
     Overtaken(Reason),
     #[error("{0}")]
@@ -52,23 +55,23 @@ impl CaptureError {
         CaptureError::Stopped(StopCode::NodeStorage.because(format!("{what} cannot be used: {cause}")))
     }
 
-    /// Whether another node would get on, as the fault is in this one or in what it keeps.
+    /// Whether the fault is in this node or its data directory, so that another node could make progress.
     pub fn is_of_this_node(&self) -> bool {
         matches!(self, CaptureError::Buffer(_) | CaptureError::Store(_) | CaptureError::Task(_))
     }
 
-    /// Whether only a node would get on that had come further.
+    /// Whether the binlog is purged, so that only a node that has captured further could make progress.
     pub fn lacks_history(&self) -> bool {
         matches!(self, CaptureError::Source(SourceError::Purged(_)))
     }
 
-    /// Whether it does not come right by itself: the channels that read from here stop with it.
+    /// Whether the error needs an operator. The channels that read from the instance then stop too.
     pub fn needs_a_person(&self) -> bool {
         match self {
             CaptureError::Source(SourceError::Unreachable(_))
             | CaptureError::Moved(_)
             | CaptureError::Overtaken(_)
-            // A disk that is full or fails: whoever sees to it need not tell this node.
+            // Capture resumes by itself once a full or failing disk is fixed.
             | CaptureError::Buffer(BufferError::Write { .. })
             | CaptureError::Store(_) => false,
             CaptureError::Source(SourceError::Purged(_) | SourceError::Refused(_)) => true,

@@ -1,7 +1,7 @@
-//! Capture goes on behind changes that cannot be read any more, where an operator says so.
+//! Restarts capture at the end of the binlog after changes were lost, when an operator requests that.
 //!
-//! The history begins again, in a new epoch and an empty buffer. So no reader gets over the gap by itself: each is refused
-//! until a copy has it skip, and compares its tables.
+//! The history restarts in a new epoch, with an empty event buffer. No reader can therefore cross the gap
+//! unnoticed. Each is refused until a copy makes it skip the gap and compares its tables.
 
 use std::sync::Arc;
 
@@ -14,29 +14,32 @@ use super::error::CaptureError;
 use super::replace::hold_ledger_alone;
 use crate::ports::EpochStart;
 
-/// Tells a capture that stands at a gap to begin anew at its next try. Any other is left alone.
+/// Makes a capture that is stopped at a gap restart on its next attempt. Any other capture is unaffected.
 pub fn give_up(args: &ReplicatorArgs) {
     args.board.update(|status| status.begins_anew |= status.is_at_gap());
 }
 
-/// Where readers that stand at a gap go on. None: capture does not run yet, and has given up if it stands at one.
+/// Returns the SCN at which readers resume after a gap, or `None` if capture is not running yet. A capture
+/// that is stopped at a gap is told to restart.
 pub fn tip_behind(args: &ReplicatorArgs) -> Option<Scn> {
     give_up(args);
     args.board.get().running.then(|| args.tip())
 }
 
-/// Where it begins, if it was told. The ledger stays: changes of other sites that waited meanwhile are decided by it, and
-/// it knows that it lacks some of this one's.
+/// Starts the new epoch if that was requested, and returns its first position. The ledger is kept, because it
+/// decides conflicts with the changes from other sites that waited meanwhile. It records that it lacks some
+/// local changes.
 pub(super) async fn begin_anew_if_told(args: &Arc<ReplicatorArgs>) -> Result<Option<Reached>, CaptureError> {
     if !args.board.get().begins_anew {
         return Ok(None);
     }
     let now = args.source.reader.identify(None).await?;
     let Some((log_base, log_index)) = split_log_name(&now.file) else { return Ok(None) };
-    // The GTIDs that a busy server lists are a moment off its position. They must do where the file is damaged.
+    // A busy server's GTIDs may not match its position exactly. They are used only if the binlog file is
+    // damaged.
     let exact =
         args.source.reader.locate(&StartAt::File { file: now.file.clone(), position: now.position }).await;
-    // A server that was set back has an older epoch than readers have seen.
+    // A server that was restored from a backup has an older epoch than readers have seen.
     let seen = args.tip().epoch.max(args.readers.borrow().newest_epoch());
     let stored = args.source.writer.begin(None).await?;
     let start = EpochStart {

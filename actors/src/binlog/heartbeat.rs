@@ -1,4 +1,5 @@
-//! Writes the instance's heartbeat row, so that lag is end to end and true when idle, and its [`room_mark`].
+//! Writes the instance's heartbeat row, so that lag is measured end to end even while the database is idle.
+//! It also writes the [`room_mark`], which reserves versions for compensating writes.
 
 use std::time::Duration;
 
@@ -8,19 +9,20 @@ use weft_core::ledger::answers::{room_mark, room_renewal_us};
 
 use super::args::ReplicatorArgs;
 
-/// How soon the room mark is tried again while capture does not run, and after a failure.
+/// The pauses before the reserving mark is retried: while capture is not running, and after a failure.
 const ROOM_WAIT: Duration = Duration::from_millis(50);
 const ROOM_RETRY: Duration = Duration::from_secs(1);
 
-/// Writes a heartbeat every `interval` while capture runs, for ever. What fails is tried again with the next
-/// one: an instance that cannot be written shows as growing lag. None is written while somebody else has the `turn`.
+/// Writes a heartbeat every `interval` while capture runs, unless another task holds `turn`. It never
+/// returns. A failed write is not retried before the next interval, so an instance that cannot be written
+/// shows a growing lag.
 pub async fn keep_writing(args: &ReplicatorArgs, interval: Duration, turn: &Mutex<()>) {
     let mut ticks = tokio::time::interval(interval);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
     let mut last_written: Option<Instant> = None;
     loop {
         ticks.tick().await;
-        // Before capture has run, the table may not be there.
+        // The table may not exist before capture has run.
         if !args.board.get().running {
             continue;
         }
@@ -32,7 +34,8 @@ pub async fn keep_writing(args: &ReplicatorArgs, interval: Duration, turn: &Mute
                 continue;
             }
         }
-        // Heartbeats tell the day, and the first one after a long pause ends the days of the last room mark.
+        // The ledger takes the date from heartbeats, so the first one after a long pause makes the last
+        // reserving mark expire.
         let follows_pause = last_written.is_none_or(|last| last.elapsed() > room_renewal(args));
         if !args.leaves_room || !follows_pause || write_room_mark(args).await {
             last_written = Some(Instant::now());
@@ -40,7 +43,8 @@ pub async fn keep_writing(args: &ReplicatorArgs, interval: Duration, turn: &Mute
     }
 }
 
-/// Writes the room mark as soon as capture runs and then renews it, for ever. `turn` is that of the heartbeats.
+/// Writes the reserving mark as soon as capture runs, and then renews it periodically. `turn` is the lock for
+/// heartbeats.
 pub async fn keep_leaving_room(args: &ReplicatorArgs, turn: &Mutex<()>) {
     loop {
         while !args.board.get().running {
@@ -57,7 +61,7 @@ fn room_renewal(args: &ReplicatorArgs) -> Duration {
     Duration::from_micros(room_renewal_us(args.conflict_window.as_micros() as u64))
 }
 
-/// False if it failed.
+/// Returns false if the write failed.
 async fn write_room_mark(args: &ReplicatorArgs) -> bool {
     let written = args.source.writer.log_mark(room_mark(args.id)).await;
     written

@@ -1,4 +1,6 @@
-//! The ledger of one instance, shared between the capture that writes it and the shards that ask it.
+//! Shares an instance's ledger of row versions between capture, which writes it, and the shards, which read
+//! it to resolve conflicts. A shard can also wait until the ledger has reached a binlog position, or until a
+//! mark that its direction wrote has appeared in the binlog.
 
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -22,32 +24,34 @@ pub struct SharedLedger {
     ledger: RwLock<Ledger>,
     read_to: watch::Sender<ReadTo>,
     probes: watch::Sender<Probes>,
-    /// Why the capture that writes it goes no further before a person has seen to it.
+    /// Why capture is stopped and needs an operator.
     standstill: watch::Sender<Option<Reason>>,
-    /// Held by slow work on the ledger and on what belongs to it.
+    /// Held during slow work on the ledger and its files.
     turn: Arc<Mutex<()>>,
     /// Held while a checkpoint is saved.
     saving: std::sync::Mutex<()>,
-    /// Versions were given up when capture had come this far, and the tables are not marked as unverified yet.
+    /// The capture position at which versions were lost. It is cleared once the tables are marked as
+    /// unverified.
     pub(super) unreported_loss: Board<Option<Scn>>,
 }
 
-/// How far which server's binlog was read. Positions of two servers say nothing about each other.
+/// The server whose binlog is read, and the position reached. Positions of different servers cannot be
+/// compared.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 struct ReadTo {
     server_id: u32,
     position: LogPosition,
-    /// Rises with each capture that goes on here.
+    /// Increases each time capture starts on this node.
     capture: u64,
-    /// Rises whenever something was read or stamped, be it in the midst of a transaction.
+    /// Increases whenever something is read or stamped, even in the middle of a transaction.
     steps: u64,
 }
 
-/// The marks that came by in the binlog of this server.
+/// The marks that have appeared in the binlog of one server.
 #[derive(Debug, Default)]
 struct Probes {
     server_id: u32,
-    /// By channel and source: the newest epoch seen.
+    /// The newest epoch seen, by channel and source.
     seen: HashMap<(String, String), Epoch>,
 }
 
@@ -66,8 +70,8 @@ impl SharedLedger {
         }
     }
 
-    /// Runs work that waits for disks, one at a time. It goes on when nobody waits for it any more, and then
-    /// [`SharedLedger::idle`] does.
+    /// Runs work that blocks on the disk, one piece at a time. The work continues if the future is dropped,
+    /// and [`SharedLedger::idle`] then waits for it.
     ///
     /// # Errors
     /// The work panicked.
@@ -83,28 +87,30 @@ impl SharedLedger {
         offload(work).await
     }
 
-    /// One checkpoint is saved at a time, and none while what it is of is dropped. Apart from the rest, as
-    /// another owner need not wait for it: it holds a moment of the same history.
+    /// Ensures that only one checkpoint is saved at a time, and none while the history is being deleted. It
+    /// is a separate lock because the next actor need not wait for a checkpoint, which is a state of the same
+    /// history.
     pub(super) fn saving(&self) -> std::sync::MutexGuard<'_, ()> {
         self.saving.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until no such work is left, so that another owner can go on.
+    /// Waits until all [blocking](SharedLedger::blocking) work has finished, so that another actor can take
+    /// over.
     pub async fn idle(&self) {
         drop(self.turn.lock().await);
     }
 
-    /// The capture says that it stands still, and why, or that it runs.
+    /// Records why capture is stopped. `None` means that it runs.
     pub fn stand_still(&self, why: Option<Reason>) {
         self.standstill.send_replace(why);
     }
 
-    /// Whether the capture stands still now.
+    /// Whether capture is stopped and needs an operator.
     pub fn is_at_standstill(&self) -> bool {
         self.standstill.borrow().is_some()
     }
 
-    /// Waits until the capture stands still; says why.
+    /// Waits until capture is stopped, and returns the reason.
     pub async fn stands_still(&self) -> Reason {
         let mut standstill = self.standstill.subscribe();
         match standstill.wait_for(Option::is_some).await.map(|why| why.clone()) {
@@ -113,7 +119,8 @@ impl SharedLedger {
         }
     }
 
-    /// For asking. A panic of the writer leaves whole entries behind, so a poisoned lock is read on.
+    /// Locks the ledger for reading. A poisoned lock is ignored, because a panicking writer leaves only
+    /// complete entries.
     pub fn read(&self) -> RwLockReadGuard<'_, Ledger> {
         self.ledger.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -123,7 +130,8 @@ impl SharedLedger {
         self.read().newest(key)
     }
 
-    /// The time of the newest version of any key. Looks at all, and lets the capture in between.
+    /// The time of the newest version of any key. It scans the whole ledger, and releases the lock between
+    /// sub-maps.
     pub fn newest_time(&self) -> Micros {
         (0..SUB_MAPS).filter_map(|at| self.read().newest_time(at)).max().unwrap_or_default()
     }
@@ -137,8 +145,8 @@ impl SharedLedger {
         self.ledger.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The capture goes on with this server's binlog at `position`. Another server than before has yet
-    /// to show everything: its position, and the marks.
+    /// Records that capture resumes at `position` in this server's binlog. If the server has changed, the
+    /// marks seen so far are forgotten.
     pub fn follow(&self, server_id: u32, position: LogPosition) {
         self.probes.send_if_modified(|probes| {
             if probes.server_id != server_id {
@@ -152,13 +160,13 @@ impl SharedLedger {
         });
     }
 
-    /// Announces that everything up to this position of the followed server's binlog is in the ledger, and that
-    /// more was read.
+    /// Announces that the ledger has everything up to this position of the current server's binlog. This also
+    /// counts as progress.
     pub fn announce(&self, position: LogPosition) {
         self.read_to.send_modify(|current| (current.position, current.steps) = (position, current.steps + 1));
     }
 
-    /// The capture gets on with a transaction that takes long.
+    /// Announces that capture is making progress within a long transaction.
     pub fn gets_on(&self) {
         self.read_to.send_modify(|current| current.steps += 1);
     }
@@ -173,8 +181,7 @@ impl SharedLedger {
         self.read_to.borrow().server_id
     }
 
-    /// Waits until the ledger has passed `position` of this server; false if it did not within
-    /// `timeout`.
+    /// Waits until the ledger has passed `position` in this server's binlog. Returns false after `timeout`.
     pub async fn passed(&self, server_id: u32, position: LogPosition, timeout: Duration) -> bool {
         let mut read_to = self.read_to.subscribe();
         let reached =
@@ -182,8 +189,9 @@ impl SharedLedger {
         matches!(tokio::time::timeout(timeout, reached).await, Ok(Ok(_)))
     }
 
-    /// Waits until the ledger has passed `position` of this server, for as long as its binlog is read; false if nothing
-    /// was for `still`, or another capture began, which may meet again what the one before failed at.
+    /// Waits until the ledger has passed `position` in this server's binlog, as long as capture makes
+    /// progress. Returns false if nothing was read for `still`, or if capture has restarted, because it may
+    /// then fail at the same event again.
     pub async fn passed_while_it_reads(
         &self,
         server_id: u32,
@@ -206,7 +214,7 @@ impl SharedLedger {
         }
     }
 
-    /// Notes that a mark of this channel came by in the binlog.
+    /// Records that a mark of this channel has appeared in the binlog.
     pub fn mark_seen(&self, channel: &str, source: &str, epoch: Epoch) {
         self.probes.send_if_modified(|probes| {
             let newest = probes.seen.entry((channel.to_owned(), source.to_owned())).or_default();
@@ -216,17 +224,16 @@ impl SharedLedger {
         });
     }
 
-    /// Forgets the marks of this channel that came by: before a recovery writes its own. A server that
-    /// lost its last commits gives the same epochs out again, and a mark from the history that it lost
-    /// would pass for one that came back.
+    /// Forgets this channel's marks before a recovery writes its own. A server that has lost its last commits
+    /// hands out the same epochs again, so a mark from the lost history would be mistaken for the new one.
     pub fn forget_marks(&self, channel: &str, source: &str) {
         self.probes.send_modify(|probes| {
             probes.seen.remove(&(channel.to_owned(), source.to_owned()));
         });
     }
 
-    /// Waits until a mark of this channel with at least this epoch has come back in the binlog of this
-    /// server; false if none did within `timeout`.
+    /// Waits until a mark of this channel with at least this epoch has appeared in this server's binlog.
+    /// Returns false after `timeout`.
     pub async fn probe_returned(
         &self,
         server_id: u32,
@@ -247,8 +254,8 @@ impl SharedLedger {
 mod tests {
     use super::*;
 
-    /// The target crashed and lost the commit that raised the epoch to 8; the next recovery raised it to
-    /// 8 again, while the capture stood still at the lost history.
+    /// The target crashed and lost the commit that raised the epoch to 8. The next recovery raised it to 8
+    /// again, while capture was stopped because of the lost commits.
     #[tokio::test(start_paused = true)]
     async fn a_mark_from_before_the_recovery_is_not_its_probe() {
         let ledger = SharedLedger::new(Ledger::default());
@@ -269,7 +276,8 @@ mod tests {
         LogPosition { log_index: 1, log_pos }
     }
 
-    /// A transaction of the target takes a minute to be read; what waits for it has written a hundred parts.
+    /// Reading one of the target's transactions takes a minute, while a shard that has written a hundred
+    /// parts waits for it.
     #[tokio::test(start_paused = true)]
     async fn a_ledger_is_awaited_while_its_binlog_is_read_and_no_longer() {
         let ledger = Arc::new(SharedLedger::new(Ledger::default()));
@@ -298,8 +306,8 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// The server before had read further, and had seen the same epoch raised: its replica did not get
-    /// that far, and the epoch was raised again there.
+    /// The former primary had a later position and had seen the epoch raised. Its replica did not get that
+    /// far, so the same epoch was raised again after the promotion.
     #[tokio::test]
     async fn neither_position_nor_probe_of_one_server_counts_for_another() {
         let ledger = SharedLedger::new(Ledger::default());

@@ -1,4 +1,5 @@
-//! The metrics of one instance's capture, looked up once.
+//! The Prometheus metrics of one instance's capture. Their handles are looked up once, so that capture does
+//! no lookup per event.
 
 use ::metrics::{Counter, Gauge};
 use weft_core::buffer::frame;
@@ -10,7 +11,7 @@ use weft_core::transaction::{Body, RowKind, Transaction};
 use super::args::ReplicatorArgs;
 use crate::metrics;
 
-/// What capturing counts.
+/// The counters that capture increments.
 #[derive(Clone)]
 pub struct CaptureMetrics {
     events: Counter,
@@ -23,7 +24,7 @@ pub struct CaptureMetrics {
 }
 
 impl CaptureMetrics {
-    /// For the instance with this full name.
+    /// `instance` is the full name of the instance.
     pub fn new(instance: &str) -> CaptureMetrics {
         let of = [("database", instance)];
         let rows = ["insert", "update", "delete", "evict"]
@@ -75,7 +76,7 @@ fn kind_index(kind: RowKind) -> usize {
     }
 }
 
-/// What is read off an instance's buffer and ledger now and then.
+/// The gauges that are sampled periodically from an instance's event buffer and ledger.
 pub struct SourceGauges {
     lag: Gauge,
     keys: Gauge,
@@ -86,15 +87,15 @@ pub struct SourceGauges {
     buffer_oldest_age: Gauge,
     clock_skew: Gauge,
     stamp_ahead: Gauge,
-    /// The commit time of the oldest transaction in the buffer, and where the buffer began then.
+    /// The buffer's first SCN when it was last sampled, and the commit time of its oldest transaction.
     oldest: Option<(Scn, Micros)>,
 }
 
 impl SourceGauges {
-    /// For the instance with this full name.
+    /// `instance` is the full name of the instance.
     pub fn new(instance: &str) -> SourceGauges {
         let of = [("database", instance)];
-        // A counter that is there only once it counted hides its first step.
+        // The counters are exported at zero, or Prometheus would miss their first increment.
         metrics::BINLOG_RECONNECTS.counter(&of).increment(0);
         metrics::BINLOG_SOURCE_SWITCHES.counter(&of).increment(0);
         SourceGauges {
@@ -111,7 +112,8 @@ impl SourceGauges {
         }
     }
 
-    /// Says nothing any more, beside nodes that have something to say.
+    /// Resets the gauges when this node no longer has the instance, so that they do not contradict those of
+    /// other nodes.
     pub fn rest(&self) {
         for age in [&self.lag, &self.horizon, &self.buffer_oldest_age, &self.clock_skew, &self.stamp_ahead] {
             age.set(f64::NAN);
@@ -121,7 +123,7 @@ impl SourceGauges {
         }
     }
 
-    /// Brings them up to date.
+    /// Updates the gauges.
     pub fn show(&mut self, args: &ReplicatorArgs) {
         let (keys, horizon) = {
             let ledger = args.ledger.read();
@@ -144,7 +146,8 @@ impl SourceGauges {
         self.buffer_transactions.set(transactions as f64);
     }
 
-    /// Commit time of the oldest transaction held; read again only when the buffer begins elsewhere.
+    /// The commit time of the buffer's oldest transaction. It is read again only when the start of the buffer
+    /// has moved.
     fn oldest_time(&mut self, args: &ReplicatorArgs) -> Option<Micros> {
         let begins = args.buffer.oldest()?;
         if let Some((_, time)) = self.oldest.filter(|(at, _)| *at == begins) {

@@ -1,15 +1,25 @@
-//! The binlog stage: turns one instance's binlog into stamped frames in the event buffer, and keeps
-//! the instance's ledger.
+//! Captures one instance: turns its binlog into stamped frames in the event buffer, and maintains the
+//! instance's ledger of row versions. The replicator actor does this on the node that serves the instance.
+//! The other nodes of the site run a follower, which copies the result.
 //!
-//! [`actor`] owns the life of a replicator: it finds where to go on, runs the capture in a task of
-//! its own, and starts it again for ever. [`capture`] reads the dump into a [`pipe`], which runs the engine.
-//! [`restore`] brings the ledger to where the buffer ends, `regain` reads a lost end of the buffer again,
-//! `resume` finds the place in the binlog, and `starts` stores where channels begin.
-//! `reuse` stops a capture whose new server has other transactions under captured GTIDs.
-//! `readers` stops a capture whose readers have more than its server, and `set_back` undoes what the site went on without.
-//! [`refill`] reads history that the buffer does not hold any more from the instance again. [`follow`] copies
-//! what another node captures, `replace` puts a first copy in the place of what was held, and `numbering` tells
-//! readers of that. [`gap`] goes on behind changes that were lost, and [`chunk`] places the rows that a copy has read.
+//! | Module | Contents |
+//! |---|---|
+//! | [`actor`] | The replicator actor. It runs capture in a task, and restarts it whenever it ends. |
+//! | [`capture`] | Reads the binlog dump, and appends frames to the event buffer. |
+//! | [`pipe`] | Runs the capture engine of `weft-core`, and performs its I/O. |
+//! | [`restore`] | Brings the ledger up to the end of the event buffer. |
+//! | `regain` | Reads the end of the event buffer from the binlog again if a crash has lost it. |
+//! | `resume` | Finds the binlog position at which capture resumes. |
+//! | `starts` | Stores where each channel starts. |
+//! | `reuse` | Stops capture if a new primary has other transactions under GTIDs that were captured. |
+//! | `readers` | Stops capture if a reader has received more than the server's binlog contains. |
+//! | `set_back` | Undoes captured transactions that the rest of the site has continued without. |
+//! | [`refill`] | Reads transactions from the binlog again that the event buffer no longer has. |
+//! | [`follow`] | Copies what another node captures. |
+//! | `replace` | Replaces this node's history with a copy of the serving node's. |
+//! | `numbering` | Lets readers detect that the history was replaced. |
+//! | [`gap`] | Restarts capture after changes were lost. |
+//! | [`chunk`] | Assigns an SCN to the rows that a table copy has read. |
 
 pub mod actor;
 pub mod args;

@@ -1,4 +1,5 @@
-//! How the source's server compares names of tables: patterns and the names in statements follow it.
+//! Finds out whether the source's table names are case-sensitive (`lower_case_table_names`). Table patterns
+//! and the names in statements are compared in the same way.
 
 use weft_core::buffer::row_filter::RowFilter;
 use weft_core::catalog::CatalogItem;
@@ -7,10 +8,10 @@ use weft_core::tables::{NameCase, TableName};
 use super::args::ReplicatorArgs;
 use crate::ports::SourceError;
 
-/// What the captured history tells, or else the server.
+/// Names are case-sensitive if a captured table name has capital letters. Otherwise the server is asked.
 ///
 /// # Errors
-/// It cannot be asked.
+/// The server cannot be asked.
 pub async fn name_case(args: &ReplicatorArgs) -> Result<NameCase, SourceError> {
     let has_capitals = |name: &TableName| NameCase::Ignored.name(name.clone()) != *name;
     let tables = args.buffer.catalog();
@@ -21,7 +22,7 @@ pub async fn name_case(args: &ReplicatorArgs) -> Result<NameCase, SourceError> {
     }
 }
 
-/// A reader's filter for names as the server has them.
+/// Converts a reader's filter to lower case if the server ignores the case of table names.
 ///
 /// # Errors
 /// The server must be asked, and cannot be.

@@ -1,5 +1,7 @@
-//! Nodes may number the entries of their catalogs differently, and a node's history can be replaced under a reader that
-//! stands for hours. What that reader knows by id would then be another table's.
+//! Detects that the catalog was replaced while a reader was using it.
+//!
+//! Nodes may number their catalog entries differently, and a node's history can be replaced while a reader is
+//! paused for hours. The ids that the reader knows would then refer to other tables.
 
 use std::sync::Arc;
 
@@ -7,15 +9,16 @@ use weft_core::catalog::{CatalogEntry, CatalogId};
 
 use crate::ports::EventBuffer;
 
-/// The catalog by which a reader goes: the first one that it is shown.
+/// Remembers the catalog that a reader saw first.
 #[derive(Default)]
 pub(crate) struct Numbering {
-    /// A catalog that is made anew has another one, however equal.
+    /// It is compared by address. A rebuilt catalog has a new first entry, even if the contents are equal.
     first_entry: Option<Arc<CatalogEntry>>,
 }
 
 impl Numbering {
-    /// Whether the buffer's ids mean what they did. To be asked after reading them: once false, it stays so.
+    /// Whether the buffer's catalog ids still have the same meaning. Call it after reading them. Once false,
+    /// it stays false.
     pub fn holds(&mut self, buffer: &dyn EventBuffer) -> bool {
         let now = buffer.catalog_entry(CatalogId(0));
         let Some(known) = &self.first_entry else {

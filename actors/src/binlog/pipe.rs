@@ -1,5 +1,7 @@
-//! Runs the capture engine: carries out its effects, and finds the answers to its questions. The capture and the refill
-//! differ only in where the transactions go, and whose ledger stamps them.
+//! Drives the capture engine of `weft-core`, which does no I/O itself. This module feeds it binlog events and
+//! carries out the effects that it requests, such as describing a table or spilling a large transaction to
+//! disk. Live capture and refills both use it, and differ only in where the transactions go and which ledger
+//! stamps them.
 
 mod cascades;
 
@@ -34,30 +36,31 @@ use cascades::FedCascades;
 /// Where stamped transactions go.
 pub trait Output: Send {
     fn frame(&mut self, transaction: Transaction) -> impl Future<Output = Result<(), CaptureError>> + Send;
-    /// The transaction's version time is not its commit time.
+    /// Records a transaction whose version time differs from its commit time.
     fn stamp(&mut self, scn: Scn, time: Micros, bumped: bool) -> Result<(), CaptureError>;
 }
 
-/// An engine, with what it has open.
+/// A capture engine, with its open spill files and binlog dumps.
 pub struct Pipe {
     args: Arc<ReplicatorArgs>,
     engine: CaptureEngine,
     memory: PipeMemory,
-    /// Whose binlog is read.
+    /// The server whose binlog is read.
     server_id: u32,
     spills: HashMap<SpillId, OpenSpill>,
-    /// The second dump, in which the rows of an XA transaction are looked for.
+    /// A second binlog dump, which is searched for the rows of an XA transaction.
     search: Option<Box<dyn EventStream>>,
-    /// What was marked as unverified for the present batch of events. The server committed the whole batch before
-    /// that, so one mark covers it. None: this history was captured before, and marked then.
+    /// What was marked as unverified for the current batch of events. The server committed the whole batch
+    /// before that, so marking once is enough. It is `None` in a refill, because the first capture has
+    /// already marked the tables.
     marked: Option<Vec<Doubt>>,
-    /// None: the instance has no feeds, or this history was captured before.
+    /// It is `None` in a refill, and if the instance has no feeds.
     cascades: Option<FedCascades>,
 }
 
 impl Pipe {
     /// # Errors
-    /// The server cannot be asked, or what was remembered of its binlog files cannot be read.
+    /// The server cannot be asked, or the stored list of its binlog files cannot be read.
     pub async fn new(
         args: Arc<ReplicatorArgs>,
         place: &Place,
@@ -102,15 +105,15 @@ impl Pipe {
         })
     }
 
-    /// Says how far it has come.
+    /// The engine, which knows the position that has been reached.
     pub fn engine(&self) -> &CaptureEngine {
         &self.engine
     }
 
-    /// Takes the next events of the dump.
+    /// Processes the next events of the dump.
     ///
     /// # Errors
-    /// One cannot be understood, or what comes out cannot be stored.
+    /// An event cannot be parsed, or the output cannot be stored.
     pub async fn take(&mut self, events: &Events, output: &mut impl Output) -> Result<(), CaptureError> {
         self.marked.iter_mut().for_each(Vec::clear);
         for event in events.iter() {
@@ -119,7 +122,7 @@ impl Pipe {
         Ok(())
     }
 
-    /// [`Pipe::take`] of one.
+    /// Like [`Pipe::take`], for a single event.
     pub async fn take_event(&mut self, event: &[u8], output: &mut impl Output) -> Result<(), CaptureError> {
         self.engine.push(event)?;
         while let Some(effect) = self.engine.next_effect(&self.memory)? {
@@ -206,8 +209,8 @@ impl Pipe {
     }
 
     async fn read_chunk(&mut self, id: SpillId, index: u32) -> Result<(), StoreError> {
-        // Nothing else waits while a large transaction is stamped. It would keep its thread for many seconds, and with it
-        // every task that was woken there, the keep-alive of the peer link among them.
+        // Stamping a large transaction has no other await. Without this yield it would block its thread for
+        // many seconds, and with it every task queued there, including the keepalive of the peer link.
         tokio::task::yield_now().await;
         self.memory.ledger.gets_on();
         let spill = self.spill(id)?;
@@ -223,7 +226,7 @@ impl Pipe {
 
 struct OpenSpill {
     file: Box<dyn Spill>,
-    /// Where it is being read.
+    /// The iterator of the current pass over the file.
     pass: Option<SpilledChunks<'static>>,
 }
 
@@ -259,7 +262,7 @@ pub(super) fn add_to_catalog(
         let next = buffer.catalog().len();
         let id = CatalogId(next as u32);
         match buffer.add_catalog(CatalogEntry { id, began, what: what.clone() }) {
-            // A capture and refills run side by side, and another took the id.
+            // Capture and refills run concurrently, and another of them has taken the id.
             Err(_) if buffer.catalog().len() > next => {}
             added => return added.map(|()| id),
         }

@@ -1,4 +1,5 @@
-//! A place in a server's binlog, with what was captured before it.
+//! The position in a server's binlog at which capture starts a dump, together with the GTIDs captured before
+//! it.
 
 use weft_core::binlog::begin::BinlogPlace;
 use weft_core::capture::ListedGtids;
@@ -6,23 +7,25 @@ use weft_core::gtid::GtidPosition;
 
 use crate::ports::StreamFrom;
 
-/// Where capture goes on.
+/// Where capture resumes.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Place {
     pub from: StreamFrom,
     pub epoch: u32,
     pub server_id: u32,
-    /// Of `from`; zero where the dump begins by GTID and will say itself.
+    /// The file number and position of `from`. Both are zero for a dump by GTID, which reports its own
+    /// position.
     pub log_index: u32,
     pub log_pos: u64,
     pub gtids: GtidPosition,
-    /// What completes them, where the dump begins at a position and so sends none that they lack.
+    /// The server's own GTIDs, which complete `gtids`. A dump by position does not send the transactions that
+    /// those lack.
     pub listed: Option<ListedGtids>,
 }
 
 impl Place {
-    /// Whether what was captured ends behind `other`, which is a place in the files of the server that
-    /// answers. In a new server's files the end of it is known by GTIDs alone.
+    /// Whether capture has already passed `other`, which is a position in the current primary's files. After
+    /// a switch to a new server, only the GTIDs can be compared.
     pub(super) fn is_behind(&self, other: &BinlogPlace) -> bool {
         match self.from {
             StreamFrom::Position { .. } => (self.log_index, self.log_pos) > other.order(),

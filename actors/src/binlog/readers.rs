@@ -1,4 +1,6 @@
-//! Beside the capture: looks up at the server [where readers go on](weft_core::binlog::readers).
+//! Detects a source that has lost transactions which other sites have already received, for example after a
+//! restore from a backup. A background task compares the [positions of readers](weft_core::binlog::readers)
+//! with the server's binlog files.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,10 +13,10 @@ use weft_core::stop::StopCode;
 use super::args::ReplicatorArgs;
 use super::error::CaptureError;
 
-/// Between two questions to the server, however many pulls begin.
+/// The minimum pause between two queries to the server, however many pulls start.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Waits for a reader that has more than the server which is captured in this epoch; gives its place.
+/// Waits for a reader whose position is beyond the end of this epoch's binlog, and returns that position.
 pub(super) async fn one_is_beyond(args: Arc<ReplicatorArgs>, epoch: u32, server_id: u32) -> Scn {
     let mut noted = args.readers.subscribe();
     loop {
@@ -29,7 +31,7 @@ pub(super) async fn one_is_beyond(args: Arc<ReplicatorArgs>, epoch: u32, server_
     }
 }
 
-/// None: the server does not say, or this capture is outdated.
+/// Returns `None` if the server does not reply, or if this capture is no longer the current one.
 async fn look_up(
     args: &ReplicatorArgs,
     places: &ReaderPlaces,
@@ -44,7 +46,8 @@ async fn look_up(
     is_present_capture(server_id, epoch, &primary, stored.epoch).then_some(Err(place))
 }
 
-/// Why the capture ends. It is remembered, as the binlog grows past that place.
+/// Returns the error that stops capture. The loss is recorded on disk, because the binlog will later grow
+/// past that position.
 pub(super) fn stop_at(args: &ReplicatorArgs, epoch: u32, place: Scn) -> CaptureError {
     match args.remember_loss(epoch) {
         Ok(()) => CaptureError::Stopped(StopCode::TransactionsLost.because(format!(

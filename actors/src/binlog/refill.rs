@@ -1,9 +1,10 @@
-//! History that the event buffer does not hold any more, read from the instance again, or from its archive.
+//! Refills: captures transactions again that the event buffer no longer has, from the instance's binlog or
+//! its archive.
 //!
-//! The stamps are the same as they were: versions of foreign rows are in the marks, and the version
-//! times of local transactions are their commit times but for those that the capture remembered. Only
-//! bases from before are not known again. What wins is decided by versions alone; whether a change met
-//! another one, the target tells by its row.
+//! The rows get the same versions as the first time. Replicated rows have their versions in the marks, and a
+//! local transaction's version time is its commit time unless capture has stored another. Only a row's base,
+//! the version that it replaced, is unknown if it precedes the refill. That is harmless, because versions
+//! alone decide which change wins, and the target detects a conflict from its own row.
 
 use std::sync::Arc;
 
@@ -29,7 +30,7 @@ use crate::ports::Refill;
 use crate::ports::{CaptureStart, EventStream, FrameRef, SourceError, StreamFrom};
 use crate::task;
 
-/// Reads history of one instance again.
+/// The [`Refill`] that reads from an instance's binlog or archive.
 pub struct FromSource {
     args: Arc<ReplicatorArgs>,
 }
@@ -51,7 +52,8 @@ impl Refill for FromSource {
 }
 
 impl FromSource {
-    /// The positions of an older server of the instance say something to the archive alone.
+    /// Opens one dump for each server that the range covers. Only the archive has the positions of a former
+    /// primary.
     async fn legs(&self, after: Scn, until: Scn) -> Result<Vec<RefillLeg>, SourceError> {
         let ReplicatorArgs { instance, source, store, .. } = &*self.args;
         let gone =
@@ -63,7 +65,7 @@ impl FromSource {
         let servers: Vec<CapturedServer> = CapturedServer::all_of(&self.args.buffer.catalog()).collect();
         let server = servers.iter().find(|server| server.epoch == after.epoch).ok_or_else(gone)?;
         let files = store.log_files().map_err(|error| as_source_error(error.into()))?;
-        // What is missing would be skipped without a word.
+        // The lost transactions would be skipped silently.
         if files.lost() == Some(server.epoch) {
             return Err(lost(instance));
         }
@@ -95,7 +97,7 @@ impl FromSource {
         if until.epoch == after.epoch && old.end >= end {
             return Ok(vec![self.leg(old.events, &place, after, end).await?]);
         }
-        // Only of the newest epoch is it known what was captured before it.
+        // The GTIDs at the start of an epoch are known only for the newest epoch.
         let is_next = |next: &CaptureStart| {
             next.epoch == after.epoch + 1
                 && next.epoch == until.epoch
@@ -108,7 +110,7 @@ impl FromSource {
         Ok(vec![first, self.leg_from_start(next, after, end).await?])
     }
 
-    /// Of an epoch that began by GTID.
+    /// Opens a dump at the start of an epoch that began by GTID.
     async fn leg_from_start(
         &self,
         start: CaptureStart,
@@ -150,18 +152,18 @@ fn lost(instance: &str) -> SourceError {
     )))
 }
 
-/// Frames that may wait for the reader. Parts of large transactions are frames too, so that memory is
-/// bounded whatever their size.
+/// How many frames may wait for the reader. Large transactions are split into frames too, so memory is always
+/// bounded.
 const FRAMES_AHEAD: usize = 16;
 
-/// What the reading task and the reader say to each other.
-/// What a refill reads of one server.
+/// The part of a refill that is read from one server.
 struct RefillLeg {
     instance: String,
     stream: Box<dyn EventStream>,
     pipe: Pipe,
     end: LogPosition,
-    /// What was captured of it: the archive may have more, which capture got from the next server.
+    /// The GTIDs that were captured from this server. The archive may have more, which capture got from the
+    /// next server.
     only: Option<GtidPosition>,
 }
 
@@ -179,7 +181,7 @@ impl RefillLeg {
             for event in self.stream.next().await?.iter() {
                 self.pipe.take_event(event, output).await?;
                 let position = self.pipe.engine().position();
-                // A dump goes on from a file that a crash cut short as from any other.
+                // A dump continues with the next file even if a crash has truncated this one.
                 if position.log_index > self.end.log_index {
                     return Err(lost(&self.instance).into());
                 } else if position >= self.end {
@@ -205,7 +207,7 @@ impl Output for ToReader {
             let bytes = frame::encode(&transaction)
                 .map_err(|error| CaptureError::damaged("a transaction that was read again", error))?
                 .into();
-            // The task ends at its next look when nobody reads.
+            // If the reader is gone, the task notices that at its next check.
             let _ = self.frames.send(Ok(bytes)).await;
         }
         Ok(())
@@ -216,14 +218,15 @@ impl Output for ToReader {
     }
 }
 
-/// The reader's side; dropping it ends the refill.
+/// The receiving end of a refill. Dropping it ends the refill.
 struct Refilled {
     frames: mpsc::Receiver<Result<FrameRef, SourceError>>,
     task: JoinHandle<()>,
 }
 
 impl Refilled {
-    /// Frames that end without an error are all there were: the reader goes on behind `until`. So a panic must be one.
+    /// A stream that ends without an error counts as complete, and the reader continues after `until`. A
+    /// panic must therefore become an error.
     fn start(legs: Vec<RefillLeg>, until: Scn) -> Refilled {
         let (sender, frames) = mpsc::channel(FRAMES_AHEAD);
         let task = task::spawn(async move {
@@ -232,7 +235,7 @@ impl Refilled {
                 Err(SourceError::Refused(Reason::internal("reading the binlog again", panicked)))
             });
             if let Err(error) = read {
-                // A reader that is gone needs no reason.
+                // The send fails only if the reader is gone.
                 let _ = output.frames.send(Err(error)).await;
             }
         });
@@ -271,7 +274,8 @@ mod tests {
     use crate::testing::site::SiteNode;
     use crate::testing::store::ModelStore;
 
-    /// A site that was behind them was served up to where the buffer begins, as if nothing had been there.
+    /// A lagging site was once sent everything up to the start of the buffer, as if the lost transactions had
+    /// never existed.
     #[tokio::test]
     async fn what_the_server_has_lost_is_not_skipped() {
         let node = SiteNode::start("a", Arc::new(ModelBuffer::default()), ModelStore::default());
@@ -286,7 +290,7 @@ mod tests {
         assert!(matches!(refused, Some(SourceError::Purged(_))), "{refused:?}");
     }
 
-    /// A dump that says where it is, and nothing else.
+    /// A dump that contains only rotate events.
     struct Rotating(Option<Events>, Events);
 
     impl EventStream for Rotating {
@@ -296,7 +300,7 @@ mod tests {
         }
     }
 
-    /// Reads up to 900 of file 1 from a dump that comes to these places.
+    /// Reads up to position 900 of file 1, from a dump that passes these positions.
     async fn read_through(places: &[(&str, u64)]) -> Result<(), SourceError> {
         let mut events = Events::default();
         for (file, position) in places {
@@ -324,7 +328,8 @@ mod tests {
         assert!(matches!(cut, Err(SourceError::Purged(_))), "{cut:?}");
     }
 
-    /// It looked like its end: the reader was told that all had passed, and went on behind what it never got.
+    /// A panic once looked like the end of the refill, so the reader continued after transactions that it
+    /// never received.
     #[tokio::test]
     async fn a_refill_that_panics_does_not_end_as_if_all_was_read() {
         let broke = read_through(&[("binlog.000001", 500)]).await;

@@ -1,7 +1,9 @@
-//! An event buffer has lost its end, and only the checkpoint knows the versions from before its beginning.
+//! Recovers from a crash that has lost the end of the event buffer, when only the checkpoint has the versions
+//! from before the buffer's start.
 //!
-//! That checkpoint cannot stamp what it has seen already. So the lost frames come by a [refill](super::refill), which needs no
-//! ledger, until the two meet again. Nothing else is written meanwhile: behind a crash it goes on from the buffer's new end.
+//! That checkpoint cannot stamp transactions that it already includes. The lost frames are therefore read by
+//! a [refill](super::refill), which needs no ledger, until the buffer has caught up with the checkpoint.
+//! Nothing else is written meanwhile, so after another crash the refill continues from the buffer's new end.
 
 use std::sync::Arc;
 
@@ -15,7 +17,8 @@ use super::refill::FromSource;
 use super::restore::{Restored, restore_ledger, restore_what_is_left};
 use crate::ports::Refill;
 
-/// The ledger for a capture, with all the versions that can be had: how far capture came.
+/// Restores the ledger with all versions that can be recovered, and returns the position that capture had
+/// reached.
 ///
 /// # Errors
 /// The disk fails, or the source is needed and cannot be asked.
@@ -25,7 +28,8 @@ pub(crate) async fn regain_ledger(args: &Arc<ReplicatorArgs>) -> Result<Reached,
         Restored::To(reached) => return Ok(reached),
         Restored::Lacking { ahead } => ahead,
     };
-    // An operator's word ends a stop in here as well.
+    // The refill is skipped if an operator has requested a resynchronization, so that the request also ends a
+    // stop here.
     if let Some(saved) = ahead.filter(|_| !args.board.get().begins_anew) {
         match refill_buffer(args, saved).await {
             Err(error) if error.lacks_history() => {
@@ -40,8 +44,9 @@ pub(crate) async fn regain_ledger(args: &Arc<ReplicatorArgs>) -> Result<Reached,
     args.ledger.blocking(move || restore_what_is_left(&this)).await?
 }
 
-/// Marks all tables of the instance as unverified if versions were given up: conflicts may be resolved differently here
-/// than at the other sites. It needs the primary, and must succeed before anything more is captured.
+/// Marks all tables of the instance as unverified if versions were lost, because conflicts may then be
+/// resolved differently than at the other sites. It needs the primary, and must succeed before anything more
+/// is captured.
 ///
 /// # Errors
 /// The source cannot be written.
@@ -53,11 +58,11 @@ pub(super) async fn report_lost_versions(args: &ReplicatorArgs) -> Result<(), Ca
     Ok(())
 }
 
-/// Brings the buffer to `saved`, unless the server that answers does not have that place.
+/// Refills the buffer up to `saved`, unless the current primary does not have that position.
 async fn refill_buffer(args: &Arc<ReplicatorArgs>, saved: Reached) -> Result<(), CaptureError> {
     let server = CapturedServer::newest_of(&args.buffer.catalog());
     let (Some(server), Some(newest)) = (server, args.buffer.newest()) else { return Ok(()) };
-    // While no server answers, one that an operator names is held against these.
+    // While no server responds, a server that an operator names is checked against these GTIDs.
     args.reached.update(|reached| reached.gtids.clone_from(&saved.gtids));
     args.source
         .reader

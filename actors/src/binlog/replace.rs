@@ -1,8 +1,10 @@
-//! A first copy of the master's history. It is gathered on disk beside what the node holds, and takes the place of
-//! that once it is whole: a master that dies before leaves the old copy, which another capture can go on with. What
-//! begins to be replaced is replaced in the end, by the next process if need be.
+//! Replaces a node's whole history of an instance, usually with a copy from the serving node.
 //!
-//! The parts are the master's messages as they came, behind a first one that says which protocol they are of.
+//! The copy is collected on disk next to the old history, and replaces it only when it is complete. If the
+//! serving node dies before that, capture can still resume from the old history. Once the replacement has
+//! begun it is always finished, if necessary by the next process.
+//!
+//! The stored parts are the serving node's messages as they arrived, preceded by the protocol version.
 
 use std::fmt::Display;
 
@@ -21,21 +23,21 @@ use super::checkpoint::Checkpoints;
 use super::error::CaptureError;
 use crate::ports::{BufferError, Spill, SpilledChunks};
 
-/// Raised stamps in one part of a copy, sent or kept.
+/// The most raised stamps in one part of a copy.
 pub(crate) const STAMPS_MAX: usize = 4096;
 
-/// What came of a copy so far.
+/// The parts of a copy that have arrived so far.
 pub(super) struct HistoryCopy {
     parts: Box<dyn Spill>,
-    /// None: not even the ledger's head came.
+    /// It is `None` until the first chunk of the ledger has arrived.
     ledger: Option<Checker>,
 }
 
 impl HistoryCopy {
-    /// Begins with what the master said first.
+    /// Starts a copy with the serving node's first message.
     ///
     /// # Errors
-    /// It cannot be kept.
+    /// The message cannot be stored.
     pub fn begin(args: &ReplicatorArgs, begins: ToFollower) -> Result<HistoryCopy, CaptureError> {
         let mut copy = HistoryCopy { parts: args.store.spill()?, ledger: None };
         copy.parts.push(&PROTOCOL.to_le_bytes())?;
@@ -43,19 +45,19 @@ impl HistoryCopy {
         Ok(copy)
     }
 
-    /// Takes the next part.
+    /// Stores the next part.
     ///
     /// # Errors
-    /// It cannot be kept.
+    /// The part cannot be stored.
     pub fn keep(&mut self, part: &FromServer) -> Result<(), CaptureError> {
         let bytes = codec::encode(part).map_err(unreadable)?;
         Ok(self.parts.push(&bytes)?)
     }
 
-    /// Looks at the next part of the ledger; whether it was the last, which makes the copy whole.
+    /// Validates the next chunk of the ledger. Returns true for the last chunk, which completes the copy.
     ///
     /// # Errors
-    /// The ledger is damaged, or is none.
+    /// The chunk is damaged, or is not part of a ledger.
     pub fn check(&mut self, chunk: &[u8]) -> Result<bool, CheckpointError> {
         match &mut self.ledger {
             Some(checker) => checker.check(chunk),
@@ -66,10 +68,10 @@ impl HistoryCopy {
         }
     }
 
-    /// Puts the whole copy in the place of what is held. Waits for disks.
+    /// Replaces the node's history with the complete copy. It blocks on the disk.
     ///
     /// # Errors
-    /// The disk fails. The copy may be on it, and is then put there by [`finish_replacing`].
+    /// The disk fails. If the copy was already stored, [`finish_replacing`] installs it later.
     pub fn replace(mut self, args: &ReplicatorArgs) -> Result<(), CaptureError> {
         args.store.replace_by(self.parts.chunks()?)?;
         drop(self.parts);
@@ -77,8 +79,8 @@ impl HistoryCopy {
     }
 }
 
-/// Puts what was kept for it in the place of all that the node holds of the instance. Done again from the beginning
-/// where it was not finished. Waits for disks.
+/// Installs the stored replacement in place of all of the node's data for the instance. After an interruption
+/// it starts again from the beginning. It blocks on the disk.
 ///
 /// # Errors
 /// The disk fails.
@@ -88,7 +90,7 @@ pub(crate) fn finish_replacing(args: &ReplicatorArgs) -> Result<(), CaptureError
     if parts.peek().is_some() {
         match put(args, Box::new(parts)) {
             Ok(()) => {}
-            // It may have room the next time.
+            // The disk may have space on the next attempt.
             Err(error @ (CaptureError::Store(_) | CaptureError::Buffer(BufferError::Write { .. }))) => {
                 return Err(error);
             }
@@ -103,13 +105,13 @@ pub(crate) fn finish_replacing(args: &ReplicatorArgs) -> Result<(), CaptureError
     Ok(args.store.replaced()?)
 }
 
-/// Replaces the history by none.
+/// Deletes the history.
 pub(super) fn hold_nothing(args: &ReplicatorArgs) -> Result<(), CaptureError> {
     args.store.replace_by(Box::new(std::iter::empty()))?;
     finish_replacing(args)
 }
 
-/// Replaces the history by one without frames that begins at `begun`. No crash parts the node from this ledger.
+/// Replaces the history with an empty one that starts at `begun`. This ledger survives a crash at any point.
 pub(super) fn hold_ledger_alone(
     args: &ReplicatorArgs,
     ledger: &Ledger,
@@ -121,7 +123,8 @@ pub(super) fn hold_ledger_alone(
     end_with(args, copy, ledger)
 }
 
-/// Replaces the history by what a first copy of it at `end` would have been, with the ledger of that time.
+/// Replaces the history with one that starts at `end`, as a new follower would have copied it then. `ledger`
+/// is the ledger at `end`.
 pub(super) fn hold_end_alone(
     args: &ReplicatorArgs,
     ledger: &Ledger,
@@ -155,10 +158,11 @@ fn end_with(args: &ReplicatorArgs, mut copy: HistoryCopy, ledger: &Ledger) -> Re
     copy.replace(args)
 }
 
-/// Drops all that the node holds of the instance, which is void: a crash midway leaves nothing that looks whole.
+/// Deletes all of the node's data for the instance. It is already marked as void, so a crash leaves nothing
+/// that looks complete.
 fn forget_all(args: &ReplicatorArgs) -> Result<(), CaptureError> {
     let _saving = args.ledger.saving();
-    // No shard may take an empty ledger for one that has been read up to somewhere.
+    // The position is reset first, so that no shard takes the empty ledger for an up-to-date one.
     args.ledger.follow(0, LogPosition::default());
     args.store.forget()?;
     args.buffer.keep_after(Scn::ZERO);
@@ -169,7 +173,7 @@ fn forget_all(args: &ReplicatorArgs) -> Result<(), CaptureError> {
     Ok(())
 }
 
-/// Begins the history that the parts are of.
+/// Builds the new history from the stored parts.
 fn put(args: &ReplicatorArgs, mut parts: SpilledChunks<'_>) -> Result<(), CaptureError> {
     let protocol = parts.next().transpose().map_err(unreadable)?;
     if protocol.as_deref() != Some(&PROTOCOL.to_le_bytes()) {

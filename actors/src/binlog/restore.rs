@@ -1,4 +1,5 @@
-//! The ledger is brought to where the event buffer ends, before a capture or a follower goes on.
+//! Restores the ledger before capture or a follower starts. It loads the last checkpoint, and replays the
+//! event buffer's later frames into it.
 
 use std::sync::MutexGuard;
 
@@ -17,15 +18,17 @@ use super::replace::finish_replacing;
 #[derive(Debug, PartialEq)]
 pub(crate) enum Restored {
     To(Reached),
-    /// Checkpoint and buffer together would lack versions, and are left as they are: the master or the source may have what is
-    /// missing. `ahead`: only the frames up to here, where the checkpoint is.
+    /// The checkpoint and the buffer together lack versions. Both are left unchanged, because the serving
+    /// node or the source may have what is missing. `ahead` is the checkpoint's position if only the frames
+    /// up to it are missing.
     Lacking {
         ahead: Option<Reached>,
     },
 }
 
-/// Brings the ledger to the end of the buffer, and gives how far capture came: exactly, as at another server a
-/// transaction that is in the buffer must not be read again. What a copy left unfinished is dropped.
+/// Brings the ledger up to the end of the buffer, and returns the position that capture had reached. The
+/// position is exact, because after a failover no buffered transaction may be read again. An interrupted
+/// replacement is finished first.
 pub(crate) fn restore_ledger(args: &ReplicatorArgs) -> Result<Restored, CaptureError> {
     if args.store.is_void()? {
         tracing::warn!(
@@ -34,9 +37,10 @@ pub(crate) fn restore_ledger(args: &ReplicatorArgs) -> Result<Restored, CaptureE
         );
         finish_replacing(args)?;
     }
-    // A frame that waits for the disk would come again, and be refused.
+    // A frame that is not written yet would be captured again, and then rejected as a duplicate.
     args.buffer.publish()?;
-    // Where a transaction was half stamped and never stored, it comes again, and must get the same stamps.
+    // A half-stamped transaction is captured again and must get the same stamps, so such a ledger is
+    // reloaded.
     let can_go_on = {
         let ledger = args.ledger.read();
         ledger.scn() > Scn::ZERO && !ledger.is_midway()
@@ -47,7 +51,7 @@ pub(crate) fn restore_ledger(args: &ReplicatorArgs) -> Result<Restored, CaptureE
         args.reached.update(|current| current.clone_from(&reached));
         return Ok(Restored::To(reached));
     }
-    // A checkpoint that was saved meanwhile would let the frames go that the one before needs.
+    // A checkpoint that was saved meanwhile would release frames that the previous checkpoint needs.
     let saving = args.ledger.saving();
     let loaded = checkpoint::load(args.store.as_ref(), args.buffer.newest());
     let saved = loaded.as_ref().ok().and_then(Option::as_ref).map(|(ledger, _)| ledger.scn());
@@ -57,12 +61,13 @@ pub(crate) fn restore_ledger(args: &ReplicatorArgs) -> Result<Restored, CaptureE
     let Err(LoadError::Ahead { image, reached, .. }) = loaded else {
         return Ok(Restored::Lacking { ahead: None });
     };
-    // On a full disk the oldest frames make room for the lost ones.
+    // On a full disk, the oldest frames make space for the lost ones.
     args.buffer.keep_after(image);
     Ok(Restored::Lacking { ahead: Some(reached) })
 }
 
-/// Goes on from [`Restored::Lacking`] with what is held by now. Versions that it still lacks are given up.
+/// Continues after [`Restored::Lacking`] with whatever the node has now. Versions that are still missing are
+/// given up.
 pub(super) fn restore_what_is_left(args: &ReplicatorArgs) -> Result<Reached, CaptureError> {
     args.buffer.publish()?;
     let saving = args.ledger.saving();
@@ -87,26 +92,27 @@ fn start_from(
     });
     let (mut ledger, mut reached) = loaded.unwrap_or_default();
     args.buffer.keep_after(ledger.scn().min(reached.scn));
-    // What heartbeats say hangs on it: the ledger must be as if it had read them one after the other.
+    // The effect of heartbeats depends on the window, and the ledger must end up as if it had seen them live.
     let window_us = args.conflict_window.as_micros() as u64;
     ledger.set_window(window_us);
     roll_forward(args, &mut ledger, &mut reached)?;
     if let Some(horizon) = dropped_horizon {
-        // Clocks are judged by it.
+        // The horizon is kept, because it is used to detect wrong clocks.
         ledger.follow_horizon(horizon, window_us);
     }
     args.reached.update(|current| current.clone_from(&reached));
     args.ledger.write(|current| *current = ledger);
     if dropped_horizon.is_some() {
-        // Once the buffer has come as far, by whatever history, nothing would show it.
+        // The dropped checkpoint is overwritten now. Once the buffer had caught up with it, it would look
+        // valid again.
         Checkpoints::of(args).save(saving)?;
     }
     Ok(reached)
 }
 
-/// Reads the frames into the ledger that it may lack, and the GTIDs of those behind `reached` into that. A
-/// machine that lost its power may have kept frames and lost the raised stamps that came with them since the
-/// last checkpoint: they are remembered again.
+/// Replays the frames that the ledger may lack, and advances `reached` past them. It also stores their raised
+/// stamps again, because a power failure may have kept frames but lost their stamps since the last
+/// checkpoint.
 fn roll_forward(
     args: &ReplicatorArgs,
     ledger: &mut Ledger,
@@ -119,7 +125,8 @@ fn roll_forward(
     let mut reader = buffer.reader(known.min(reached.scn).max(oldest))?;
     while let Some(bytes) = reader.next()? {
         let transaction = frame::decode(&bytes)?;
-        // Also what the ledger had passed already: its tables may not have been wanted then, and were later.
+        // Frames before the ledger's SCN are recorded too, because their tables may have been added to a
+        // channel later.
         stamp::record_captured(&transaction, ledger);
         if let Some(time) = stamp::raised_time(&transaction, args.id) {
             args.store.record_stamp(transaction.header.scn.transaction(), time)?;
@@ -170,7 +177,7 @@ mod tests {
         args
     }
 
-    /// Transactions by their keys and commit times.
+    /// Builds transactions from their keys and commit times.
     fn log(transactions: &[(&[u8], u64)]) -> Vec<Logged> {
         let logged = |(&(keys, second), number): (&(&[u8], u64), u64)| Logged {
             number,
@@ -182,8 +189,8 @@ mod tests {
         transactions.iter().zip(1..).map(logged).collect()
     }
 
-    /// The first frame that was left gave the horizon. Below what was lost it let an older change win; ahead of the clock it
-    /// refused all.
+    /// The horizon was once taken from the first remaining frame. If that was too early, an older change
+    /// could win. If it was in the future, all changes were rejected.
     #[tokio::test(start_paused = true)]
     async fn the_horizon_is_above_what_was_lost_whatever_time_a_session_has_set() {
         for set in [450, 500, 9_000_000] {
@@ -216,7 +223,7 @@ mod tests {
         assert_eq!(restored(&disk).ledger.unreported_loss.get(), None);
     }
 
-    /// It saved its empty ledger over the one that it had yet to load.
+    /// The node once saved its empty ledger over the checkpoint that it had not loaded yet.
     #[tokio::test(start_paused = true)]
     async fn a_node_that_is_stopped_before_it_has_restored_its_ledger_keeps_it() {
         let disk = Default::default();
@@ -230,14 +237,14 @@ mod tests {
         assert_eq!(known.map(|version| version.time), Some(Micros::from_secs(500)));
     }
 
-    /// Its rows rose above themselves, and above what other sites had written since.
+    /// The rows once got higher versions the second time, above those that other sites had written since.
     #[tokio::test(start_paused = true)]
     async fn what_the_buffer_has_lost_before_its_checkpoint_gets_the_stamps_that_it_had() {
         let log = log(&[(&[1], 500), (&[1], 500), (HEARTBEAT, 501), (&[1], 502)]);
         for (told, left) in (1..=log.len()).flat_map(|told| (0..=log.len()).map(move |left| (told, left))) {
             let disk = Default::default();
             let first = restored(&disk);
-            // Capture says how far it is once for each read of the dump.
+            // Capture announces its position once for each read of the dump.
             capture(&first, &log[..told]);
             let reached = first.reached.get();
             capture(&first, &log);
@@ -252,7 +259,7 @@ mod tests {
         }
     }
 
-    /// Without one, it took clocks that were days ahead just then for right.
+    /// Without a horizon, the node trusted clocks that were days ahead.
     #[tokio::test(start_paused = true)]
     async fn the_horizon_outlives_a_checkpoint_that_is_dropped() {
         let disk = Default::default();
@@ -267,7 +274,7 @@ mod tests {
         }
     }
 
-    /// A node that loses its disk in the next epoch refuses what is older than that.
+    /// A node that loses its disk in the next epoch rejects changes that are older than this time.
     #[tokio::test(start_paused = true)]
     async fn versions_behind_the_last_heartbeat_count_among_those_of_an_epoch() {
         let disk = Default::default();

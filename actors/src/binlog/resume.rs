@@ -1,5 +1,6 @@
-//! Before capture goes on: the ledger is brought to where the buffer ends, the server is asked who it
-//! is, and the place in its binlog is found.
+//! Prepares each start of capture. It restores the ledger, identifies the instance's current primary, and
+//! finds the binlog position at which to resume. After a failover it starts a new epoch. The decision itself
+//! is made in `weft-core`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,13 +32,13 @@ use super::starts::{self, ChannelStarts};
 use crate::metrics;
 use crate::ports::{CaptureStart, EpochStart, EventBuffer, SourceError, SourceIdentity, StreamFrom};
 
-/// How long a server may take to list what its dumps had.
+/// How long a server may take to list GTIDs that it has already sent in a dump.
 const LISTED_WITHIN: Duration = Duration::from_secs(15);
 
-/// Finds the place.
+/// Returns the position at which capture resumes.
 ///
 /// # Errors
-/// The source cannot be asked, or lost what was captured.
+/// The source cannot be asked, or has lost transactions that were captured.
 pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureError> {
     let reached = regain_ledger(args).await?;
     let reached = gap::begin_anew_if_told(args).await?.unwrap_or(reached);
@@ -46,7 +47,7 @@ pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureErro
     let found = args.source.reader.identify(last.clone()).await?;
     check_filters(args).await?;
     let (start, places) = begin_history(args).await?;
-    // A history that begins just now begins behind where the binlog ended before.
+    // A new history starts after the binlog end that was read above, so the end is read again.
     let identity = if start.new { args.source.reader.identify(last.clone()).await? } else { found };
     if args.buffer.newest().is_none() {
         forget_earlier_epochs(args, &start, &reached);
@@ -66,7 +67,8 @@ pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureErro
     }
     args.reached.update(|reached| *reached = Reached { scn, gtids: place.gtids.clone() });
     if newest.is_none() {
-        // The GTIDs from before the first frame are found nowhere else once the instance is in another epoch.
+        // Once the instance is in another epoch, only the checkpoint has the GTIDs from before the first
+        // frame.
         let checkpoints = Checkpoints::of(args);
         args.ledger.blocking(move || checkpoints.write()).await??;
     }
@@ -76,7 +78,7 @@ pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureErro
     Ok(place)
 }
 
-/// Filters are set when a server starts, so they are looked at with each connection.
+/// Binlog filters are set when a server starts, so they are checked on each connection.
 async fn check_filters(args: &ReplicatorArgs) -> Result<(), CaptureError> {
     let unlogged = args.source.metadata.unlogged_tables().await?;
     if unlogged.is_empty() {
@@ -90,7 +92,7 @@ async fn check_filters(args: &ReplicatorArgs) -> Result<(), CaptureError> {
     }
 }
 
-/// Decides how capture goes on and with which server, and does what must be done before.
+/// Decides on which server and at which position capture resumes, and makes the necessary preparations.
 async fn go_on(
     args: &Arc<ReplicatorArgs>,
     captured: &CaptureProgress,
@@ -153,7 +155,7 @@ async fn answering(args: &ReplicatorArgs, identity: &SourceIdentity) -> Result<A
     Ok(Answering { server, file, position, ends })
 }
 
-/// Looks again, after a while, for what the server lacked.
+/// Waits for a while, and then checks whether the server still lacks the transactions.
 async fn is_lost_still(
     args: &ReplicatorArgs,
     captured: &CaptureProgress,
@@ -164,8 +166,8 @@ async fn is_lost_still(
     Ok(matches!(resume(captured, &answering(args, &again).await?), Resume::Lost { .. }))
 }
 
-/// Where the history of the instance begins: as it is stored, or the first time at the oldest of the
-/// places at which channels are told to begin.
+/// Returns the stored start of the instance's history. The first time, it stores the oldest of the channels'
+/// configured starts.
 async fn begin_history(args: &ReplicatorArgs) -> Result<(CaptureStart, ChannelStarts), CaptureError> {
     if let Some(start) = args.source.writer.history().await? {
         return Ok((start, ChannelStarts::new()));
@@ -174,8 +176,8 @@ async fn begin_history(args: &ReplicatorArgs) -> Result<(CaptureStart, ChannelSt
     Ok((args.source.writer.begin(starts::oldest(&places)).await?, places))
 }
 
-/// GTIDs that passed without a frame are known from the checkpoint alone, and so is where an empty buffer stands: a node that
-/// was killed right behind the epoch's beginning would take itself for one that missed what came before.
+/// Only the checkpoint has the GTIDs that produced no frame, and the position of an empty buffer. Without it,
+/// a node that is killed just after starting an epoch would conclude that it had missed the previous one.
 async fn save_before_epoch(args: &Arc<ReplicatorArgs>, place: Reached) -> Result<(), CaptureError> {
     if args.buffer.newest().is_none() {
         args.reached.set(place);
@@ -185,9 +187,10 @@ async fn save_before_epoch(args: &Arc<ReplicatorArgs>, place: Reached) -> Result
     Ok(())
 }
 
-/// Capture moves to another server, or reads behind an epoch that it missed what it lacks from before that. In the
-/// instance first: a node that dies in between finds the same epoch again, and one that lost its data directory
-/// begins there and not in an older server's files.
+/// Starts a new epoch, because capture moves to another server or must read transactions from before an epoch
+/// that this node missed. The epoch is stored in the instance first. A node that crashes now then finds the
+/// same epoch again, and a node that has lost its data directory starts there instead of in an older server's
+/// files.
 async fn begin_epoch(
     args: &ReplicatorArgs,
     server: &CapturedServer,
@@ -220,13 +223,14 @@ fn forget_earlier_epochs(args: &ReplicatorArgs, start: &CaptureStart, reached: &
         args.ledger.unreported_loss.set(Some(reached.scn));
         args.ledger.write(|ledger| {
             ledger.raise_horizon(horizon);
-            // Whether a gap ended where the epoch begins, and when, is forgotten too.
+            // The node also no longer knows whether a gap ended at the start of the epoch, or when.
             ledger.note_gap_end(args.clock.now());
         });
     }
 }
 
-/// What was captured: the end of the buffer, or the beginning of the instance's history. Reads files.
+/// Returns how far capture has come: the end of the buffer, or else the start of the instance's history. It
+/// reads files.
 fn captured(
     args: &ReplicatorArgs,
     start: &CaptureStart,
@@ -261,8 +265,8 @@ fn captured(
     Ok(CaptureProgress { lost, ..captured })
 }
 
-/// The GTID of the transaction that ends at `newest`, the buffer's last; None: it has none. Reads what the
-/// buffer holds of its binlog file.
+/// Returns the GTID of the buffer's last transaction, which ends at `newest`, if it has one. It reads all
+/// buffered frames of that binlog file.
 fn newest_gtid(buffer: &dyn EventBuffer, newest: Scn) -> Result<Option<Gtid>, CaptureError> {
     let file = Scn::of_transaction(newest.epoch, newest.log_index, 0);
     let mut reader = buffer.reader(buffer.oldest().map_or(file, |oldest| oldest.max(file)))?;
@@ -290,7 +294,8 @@ mod tests {
     use crate::testing::site::SiteNode;
     use crate::testing::store::ModelStore;
 
-    /// It forgot all versions before that moment, and stamped anew what other sites had got already.
+    /// The node once forgot all earlier versions, and gave new versions to changes that other sites had
+    /// already received.
     #[tokio::test(start_paused = true)]
     async fn an_empty_node_that_is_killed_as_it_begins_an_epoch_has_missed_nothing() {
         let (buffer, store) = (ModelBuffer::default(), ModelStore::default());

@@ -1,4 +1,5 @@
-//! Before capture continues on another server: [checks](weft_core::binlog::reuse) that no captured GTID was used again.
+//! Before capture continues on another server, this module [checks](weft_core::binlog::reuse) that the server
+//! has not used a captured GTID for a different transaction.
 
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use crate::ports::{EventBuffer, SourceError, StreamFrom};
 
 /// The server has the transactions, and needs only to scan one binlog file for them.
 const READ_MAX: Duration = Duration::from_secs(60);
-/// So many blank frames are passed at most. Heartbeats come between them, so there are far fewer in a row.
+/// The most blank frames that are skipped. Heartbeats come between them, so there are far fewer in a row.
 const BLANK_FRAMES_MAX: usize = 256;
 
 /// `captured` are the GTIDs after which capture would continue, in this `epoch`. If a promoted server cannot be checked,

@@ -1,5 +1,8 @@
-//! Another node, which had not come as far as this one, went on at another server. Readers may have got into its epoch, so what
-//! is held beyond its beginning has to come again behind them, and with the versions that other sites have of it.
+//! Rolls this node's history back to the start of an epoch that another node has begun.
+//!
+//! This happens when a node that had captured less than this one continued on a new primary. Readers may
+//! already be in the new epoch. Whatever this node has beyond the start of that epoch must therefore be
+//! captured again at later SCNs, and with the versions that other sites already have.
 
 use weft_core::buffer::frame;
 use weft_core::buffer::restore::LostVersions;
@@ -13,12 +16,12 @@ use super::error::CaptureError;
 use super::replace::{hold_end_alone, hold_nothing};
 use super::when::last_before;
 
-/// Makes this a node that had come to `begun` and no further; whether it could. One whose buffer does not reach back there holds
-/// nothing afterwards. Waits for disks.
+/// Rolls the history back to the GTIDs `begun`. If the buffer does not reach back that far, it deletes the
+/// history and returns false. It blocks on the disk.
 pub(super) fn set_back(args: &ReplicatorArgs, begun: &GtidPosition) -> Result<bool, CaptureError> {
     let Some(to) = end_of(args, begun)? else { return hold_nothing(args).map(|()| false) };
     let mut undo = Undo::default();
-    // From the beginning of its file, for the last heartbeat before it.
+    // Reading starts at the beginning of the binlog file, to find the last heartbeat before that position.
     let file = Scn::of_transaction(to.epoch, to.log_index, 0);
     let mut reader = args.buffer.reader(args.buffer.oldest().map_or(file, |oldest| oldest.max(file)))?;
     while let Some(bytes) = reader.next()? {
@@ -32,7 +35,7 @@ pub(super) fn set_back(args: &ReplicatorArgs, begun: &GtidPosition) -> Result<bo
     hold_end_alone(args, &ledger, &Reached { scn: to, gtids: begun.clone() }).map(|()| true)
 }
 
-/// Where these GTIDs end in the buffer; None: before all that it tells of.
+/// The SCN at which these GTIDs end in the buffer, or `None` if that is before the buffer's start.
 fn end_of(args: &ReplicatorArgs, begun: &GtidPosition) -> Result<Option<Scn>, CaptureError> {
     let buffer = args.buffer.as_ref();
     if !args.reached.get().gtids.contains(begun) {
@@ -63,7 +66,7 @@ mod tests {
 
     const HEARTBEAT: &[u8] = &[];
 
-    /// Rows rise above each other, and the heartbeat before it cuts the time that a session has set.
+    /// Some rows get raised versions, and a heartbeat limits the timestamp that a session has set.
     fn log() -> Vec<Logged> {
         let transactions: [(&[u8], u64); 8] = [
             (HEARTBEAT, 499),
@@ -115,7 +118,7 @@ mod tests {
         }
     }
 
-    /// Readers that are further behind get it from the archive.
+    /// Readers that lag further behind get these transactions from the archive.
     #[tokio::test(start_paused = true)]
     async fn what_lies_before_keeps_its_raised_stamps() {
         let node = process(&Default::default());
@@ -127,7 +130,7 @@ mod tests {
         assert_eq!(stamps(), before);
     }
 
-    /// It would have the transactions beyond the epoch's beginning twice, and frames that name another catalog.
+    /// The follower would otherwise have some transactions twice, and frames that refer to another catalog.
     #[tokio::test(start_paused = true)]
     async fn a_follower_that_copied_what_was_undone_gets_nothing_on_top_of_it() {
         let (mut master, site) = (
@@ -150,7 +153,7 @@ mod tests {
         }
     }
 
-    /// Its rows would rise above what the ledger knows of the frames that are gone.
+    /// Its rows would otherwise get versions above those that the ledger has from the dropped frames.
     #[tokio::test(start_paused = true)]
     async fn a_node_whose_buffer_begins_later_holds_nothing() {
         let disk = Default::default();

@@ -1,4 +1,6 @@
-//! Raised stamps are remembered for whoever reads the binlog again: until the server has purged it.
+//! Deletes stored stamps that are no longer needed. Capture stores the version time of each transaction for
+//! which it differs from the commit time, so that a refill assigns the same versions. That is unnecessary
+//! once the server has purged the binlog file.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,10 +12,10 @@ use super::args::ReplicatorArgs;
 use super::error::CaptureError;
 use crate::offload::offload;
 
-/// How often the server is asked. It lets files go by the hour, or by hand.
+/// How often the server's binlog files are listed. They expire by the hour, or are purged by hand.
 const ASK_EVERY: Duration = Duration::from_secs(600);
 
-/// Forgets the stamps that nobody can need any more, for ever.
+/// Periodically deletes the stamps of purged binlog files. It never returns.
 pub(super) async fn keep_forgetting(args: Arc<ReplicatorArgs>) {
     loop {
         tokio::time::sleep(ASK_EVERY).await;

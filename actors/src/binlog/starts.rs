@@ -1,5 +1,5 @@
-//! Where the channels out of an instance begin. It is decided once in the life of a channel, and stored
-//! in the instance before anything is captured for it.
+//! Determines the start position of each channel that reads from an instance. A start is decided only once,
+//! and is stored in the instance before anything is captured for the channel.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,13 +14,13 @@ use super::error::CaptureError;
 use super::place::Place;
 use crate::ports::{ChannelStart, SourceError, SourceIdentity};
 
-/// Places that were found, by channel.
+/// The binlog positions of configured starts, by channel.
 pub(super) type ChannelStarts = HashMap<String, BinlogPlace>;
 
-/// Finds the places at which channels are told to begin, before the history of the instance begins.
+/// Locates the configured starts of all channels, before the instance is captured for the first time.
 ///
 /// # Errors
-/// One of them is not there: nothing was captured yet, and its place may be older than the others.
+/// A start cannot be found. Capture must not begin then, because that start may be older than the others.
 pub(super) async fn find_all(args: &ReplicatorArgs) -> Result<ChannelStarts, CaptureError> {
     let mut places = ChannelStarts::new();
     for Outgoing { channel, start } in &args.outgoing {
@@ -33,15 +33,16 @@ pub(super) async fn find_all(args: &ReplicatorArgs) -> Result<ChannelStarts, Cap
     Ok(places)
 }
 
-/// Where the history of the instance begins: at the oldest place; None: now.
+/// The oldest of the starts, at which the instance's history begins. `None` means now.
 pub(super) fn oldest(places: &ChannelStarts) -> Option<BinlogPlace> {
     places.values().min_by_key(|place| place.order()).cloned()
 }
 
-/// Stores where the outgoing channels begin that have no start yet. What commits from now on is theirs.
+/// Stores a start for each outgoing channel that has none yet. Such a channel gets everything that is
+/// committed from now on.
 ///
-/// A place that is not there, or that was passed before the channel was configured, stops that channel
-/// alone.
+/// A start that cannot be found, or that capture passed before the channel was configured, stops only that
+/// channel.
 ///
 /// # Errors
 /// The source cannot be asked.
@@ -99,8 +100,8 @@ async fn first_start(
     Ok(ChannelStart { after: found.scn(captured.epoch), asked: Some(start.clone()) })
 }
 
-/// A start counts the first time only: going back would send again what was sent, going forth would
-/// leave out changes.
+/// Warns that a changed start is ignored. An earlier start would send changes again, and a later one would
+/// skip changes.
 fn tell_if_passed_over(channel: &str, start: Option<&StartAt>, begun: &ChannelStart) {
     if let Some(start) = start.filter(|start| begun.asked.as_ref() != Some(start)) {
         tracing::warn!(

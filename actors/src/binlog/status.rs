@@ -1,47 +1,50 @@
-//! What a replicator shows of itself. Written by its tasks, read by the admin API.
+//! The status of an instance's capture on this node. The replicator or the follower writes it. The admin API,
+//! the readers and the choice of the serving node use it.
 
 use weft_core::scn::Scn;
 use weft_core::stop::Reason;
 use weft_core::time::Micros;
 
-/// One source now.
+/// The current state of one instance's capture.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct SourceHealth {
-    /// This node captures the instance, or tries to; else it copies what another one captures.
+    /// This node captures the instance, or is trying to. Otherwise it follows the serving node.
     pub captures: bool,
-    /// Capture runs, or the copy does.
+    /// Capture is running, or the follower is copying.
     pub running: bool,
-    /// Why not; what to do.
+    /// Why it is not running, and what to do.
     pub reason: Option<Reason>,
-    /// The same, if it does not come right before a person has seen to it.
+    /// The same reason, if the problem needs an operator.
     pub standstill: Option<Reason>,
-    /// What keeps it from running is this node's own: what is kept here cannot be read or written.
+    /// The problem is local: this node cannot read or write its own data.
     pub fails_here: bool,
-    /// The server has purged what comes next here: only a node that had come further could go on.
+    /// The server has purged the binlog that this node needs next. Only a node that has captured further
+    /// could continue.
     pub lacks_history: bool,
-    /// What is held here is another history than the site's, or too old to go on with, and is being replaced.
+    /// This node's history differs from the site's or is too old to continue, and is being replaced.
     pub is_superseded: bool,
-    /// An operator has the capture give up what it cannot read, and go on where the binlog ends.
+    /// An operator has told capture to give up the lost changes and restart at the end of the binlog.
     pub begins_anew: bool,
     pub scn: Option<Scn>,
-    /// GTID position captured, as the server writes it.
+    /// The captured GTID position, in the server's format.
     pub gtid: String,
-    /// Of the server that answers, asked with each heartbeat; 0: not known yet.
+    /// The id of the current server, which is read with each heartbeat. It is 0 until it is known.
     pub server_id: u32,
-    /// `file:position` read last.
+    /// The last position read, as `file:position`.
     pub file: String,
-    /// The newest heartbeat read, and when it was read; both by the node's clock.
+    /// When the newest heartbeat was written and when it was read, both by the node's clock.
     pub heartbeat: Option<(Micros, Micros)>,
-    /// Since when it [is unread](SourceHealth::is_unread), as far as somebody has looked.
+    /// When the instance was first seen to be [unread](SourceHealth::is_unread).
     pub unread_since: Option<Micros>,
-    /// The instance's clock less this node's, in microseconds, as far as the last heartbeat shows it.
+    /// The instance's clock minus this node's clock, in microseconds, according to the last heartbeat.
     pub clock_skew_us: i64,
-    /// The greatest time that was stamped above its commit time.
+    /// The latest version time that was raised above its commit time.
     pub raised_stamp: Micros,
 }
 
-/// The instance's clock less the node's, in microseconds: from what the node wrote and when the instance
-/// says that it was. MariaDB says whole seconds, so that less than one second behind is none.
+/// The instance's clock minus the node's clock, in microseconds. It compares the time that the node wrote
+/// into a heartbeat with its commit time. MariaDB logs whole seconds, so being less than a second behind
+/// counts as no skew.
 pub fn clock_skew_us(written: Micros, committed: Micros) -> i64 {
     const SECOND_US: u64 = 1_000_000;
     if committed > written {
@@ -57,29 +60,30 @@ pub fn capture_is_behind(instance: &str) -> String {
 }
 
 impl SourceHealth {
-    /// Whether no changes come into what this node keeps. Until something has failed, there is no `reason` for that.
+    /// Whether no changes are arriving at this node. There is no `reason` until something has failed.
     pub fn is_interrupted(&self) -> bool {
-        // Capture that waits for a full disk runs, and holds what it read last.
+        // A capture that waits for a full disk still counts as running.
         !self.running || self.fails_here
     }
 
-    /// Whether it stands still as changes were lost.
+    /// Whether capture is stopped because changes were lost.
     pub fn is_at_gap(&self) -> bool {
         self.standstill.as_ref().is_some_and(Reason::is_gap)
     }
 
-    /// Whether nothing has shown yet that the instance is read: a heartbeat, or where it has none, that reading runs.
+    /// Whether there is no sign yet that the binlog is read. The sign is a heartbeat, or a running capture if
+    /// heartbeats are off.
     pub fn is_unread(&self, has_heartbeats: bool) -> bool {
         self.heartbeat.is_none() && (has_heartbeats || !self.running || self.fails_here)
     }
 
-    /// Has the lag of an instance that is unread count from the first look at it.
+    /// Records when the instance was first seen to be unread, so that its lag counts from then.
     pub fn look(&mut self, has_heartbeats: bool, now: Micros) {
         self.unread_since = self.is_unread(has_heartbeats).then(|| self.unread_since.unwrap_or(now));
     }
 
-    /// Lag of capture in microseconds: from writing to reading a heartbeat, and growing with the
-    /// clock when none come.
+    /// The lag of capture in microseconds: the time from writing a heartbeat to reading it. It grows with the
+    /// clock if none arrive.
     pub fn lag_us(&self, now: Micros) -> u64 {
         const LATE_US: u64 = 2_000_000;
         match self.heartbeat {
@@ -102,7 +106,7 @@ mod tests {
         assert!(status.is_interrupted() && SourceHealth::default().is_interrupted());
     }
 
-    /// A node that began beside a dead database showed a lag of 0, and the alert never came.
+    /// A node that started while its database was down once showed a lag of 0, so the alert never fired.
     #[test]
     fn the_lag_grows_while_nothing_shows_that_the_instance_is_read() {
         let lag_s = |running, has_heartbeats| {

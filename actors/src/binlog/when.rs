@@ -1,4 +1,5 @@
-//! Which change was the last one at a time.
+//! Searches the event buffer by commit time or SCN, for example to find the last transaction that was
+//! committed by a given time.
 
 use weft_core::buffer::frame;
 use weft_core::ddl::lineage::NAME_LINGERS_US;
@@ -9,22 +10,23 @@ use weft_core::transaction::Transaction;
 
 use crate::ports::{BufferError, EventBuffer};
 
-/// The last transaction up to the moment: everything up to its SCN was committed by then, and what follows it in the
-/// buffer later. None: the buffer holds nothing that old. Reads a few frames only: commit times are taken to rise. They
-/// do, but for what `SET timestamp` gives them, and within a second.
+/// Returns the last transaction that was committed by this moment, or `None` if the buffer has nothing that
+/// old. It is a binary search that assumes rising commit times. They do rise, except within a second and
+/// after `SET timestamp`.
 ///
 /// # Errors
-/// Those of the buffer.
+/// The buffer cannot be read.
 pub fn committed_by(buffer: &dyn EventBuffer, moment: Moment) -> Result<Option<Scn>, BufferError> {
     let last = last_before(buffer, |transaction| match moment {
         Moment::Scn(scn) => transaction.header.scn.transaction() > scn.transaction(),
         Moment::Time(time) => transaction.header.commit_time > time,
     })?;
-    // What is behind its beginning is all there.
+    // The buffer has everything after its start, so that SCN is a valid result too.
     Ok(last.or_else(|| buffer.oldest().filter(|oldest| matches!(moment, Moment::Scn(scn) if scn >= *oldest))))
 }
 
-/// The last transaction before those that are `later`, all of which follow it. None: the buffer holds no such one.
+/// Returns the last transaction for which `later` is false, if the buffer has one. `later` must be true for
+/// all after it.
 pub(super) fn last_before(
     buffer: &dyn EventBuffer,
     later: impl Fn(&Transaction) -> bool,
@@ -41,7 +43,7 @@ pub(super) fn last_before(
     if is_later(oldest)? {
         return Ok(None);
     }
-    // What follows `before` is not later, and what follows `behind` is.
+    // The transaction after `before` is not later, and the one after `behind` is.
     let (mut before, mut behind) = (number(oldest), number(newest));
     while behind - before > 1 {
         let middle = before + (behind - before) / 2;
@@ -63,8 +65,9 @@ pub(crate) fn first_from(buffer: &dyn EventBuffer, scn: Scn) -> Option<Transacti
     frames.find(|transaction| transaction.header.scn >= scn)
 }
 
-/// Until when rows of other sites may mean the column that gave up its name by the statement with this SCN. Once the buffer has
-/// dropped that, its time is not known: then only rows count that are older than the buffer too.
+/// The statement at `scn` made a column give up its name. Returns the time until which rows from other sites
+/// may still mean that column by the name. If the buffer has dropped the statement, its time is unknown, and
+/// only rows that are older than the buffer count.
 pub fn name_lingers_until(buffer: &dyn EventBuffer, scn: Scn) -> Micros {
     let time_behind =
         |after| Some(frame::decode(&buffer.reader(after).ok()?.next().ok()??).ok()?.header.commit_time);
@@ -76,14 +79,14 @@ pub fn name_lingers_until(buffer: &dyn EventBuffer, scn: Scn) -> Micros {
     until.unwrap_or(Micros(u64::MAX))
 }
 
-/// SCNs of whole transactions as numbers that compare like them.
+/// Maps the SCN of a whole transaction to a number with the same order.
 fn number(scn: Scn) -> u128 {
     u128::from(scn.epoch) << 96 | u128::from(scn.log_index) << 64 | u128::from(scn.log_pos)
 }
 
 fn scn(number: u128) -> Scn {
     let position = number as u64;
-    // No file is as long: what is behind its greatest position is the next file.
+    // No file is that long. The next file follows the greatest position.
     let log_pos = position.min(Scn::LOG_POS_MAX);
     Scn::of_transaction((number >> 96) as u32, (number >> 64) as u32, log_pos)
 }

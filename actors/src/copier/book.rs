@@ -1,4 +1,6 @@
-//! The copy jobs of one direction, as `weft.copy` stores them, with the progress and problems that only this node knows.
+//! Tracks the copy jobs of one direction. It holds the jobs as the target's table `weft.copy` stores them,
+//! together with the progress and problems that only this node knows. The copier, the admin API and the
+//! metrics all use it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -43,12 +45,12 @@ struct BookPages {
 
 struct BookEntry {
     stored: StoredJob,
-    /// Why it waits, and until when.
+    /// Why the job waits, and until when.
     problem: Option<(String, Instant)>,
 }
 
 impl CopyBook {
-    /// `copies`: the channel has `start = "copy"`.
+    /// `copies` is true if the channel has `start = "copy"`.
     pub fn new(direction: Arc<RunningDirection>, copies: bool) -> CopyBook {
         direction.copy.is_unplanned.set(copies);
         direction.copy.standing.set(copies.then(|| UNPLANNED.to_owned()));
@@ -169,7 +171,7 @@ impl CopyBook {
         self.pages().entries.get(table)?.stored.job.followed_to
     }
 
-    /// The job was deleted at the target.
+    /// Forgets a job that was deleted at the target.
     pub(super) fn forget(&self, stored: &StoredJob) {
         self.pages()
             .entries

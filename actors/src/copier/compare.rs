@@ -1,4 +1,5 @@
-//! Makes a table equal at all instances that have it, with a repair that resumes from its stored cursor.
+//! The comparison step of a copy. It makes a table equal at all instances that have it, with a repair that
+//! resumes from its stored cursor.
 
 use futures::FutureExt;
 use weft_core::copy::deletes::DeletedBy;
@@ -56,7 +57,7 @@ impl CopyPass<'_> {
             return Err(CopyError::Dropped);
         }
         let mut repair = opened?;
-        // The gap may have contained the ALTER, and values that no later change will bring.
+        // The gap may have contained the ALTER, and column values that no later change will bring.
         if let Some((column, instance)) = repair.missing_column().filter(|_| stored.job.bridges) {
             return Err(CopyError::Waits(format!(
                 "column {column} is missing at {instance}; run SET sql_log_bin = 0, and then ALTER the \
@@ -71,7 +72,7 @@ impl CopyPass<'_> {
             let more = rows.saturating_sub(stored.job.rows_compared);
             (stored.job.rows_compared, stored.job.rows_mended) =
                 (stored.job.rows_compared + more, rows_repaired);
-            // The next try begins before the first row that was left.
+            // The next attempt starts before the first row that could not be repaired.
             if left.is_none() {
                 stored.job.compared_to = cursor.clone();
             }
@@ -85,7 +86,8 @@ impl CopyPass<'_> {
         Ok(self.copier.plans.inspect(std::slice::from_ref(&stored.job.table)).await?.is_empty())
     }
 
-    /// Rows that chunks are about to bring would be repaired one by one.
+    /// Waits for copies that are still filling the table, because their rows would otherwise be repaired one
+    /// by one.
     async fn require_filled(&self, scope: &ComparedScope) -> Result<(), CopyError> {
         for (direction, table) in &scope.arrivals {
             if self.copier.sites.ask_direction(direction, DirectionRequest::IsFilling(table.clone())).await? {

@@ -1,4 +1,5 @@
-//! Copies the rows of tables, in chunks.
+//! The fill step of a copy. It copies each table's rows to the target in chunks, and stores a cursor so that
+//! it can resume.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

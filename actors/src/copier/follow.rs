@@ -1,4 +1,5 @@
-//! Keeps the jobs in step with the source's renames, truncations and drops. The decisions are [`weft_core::copy::moves`]'s.
+//! Updates the copy jobs when the source renames, truncates or drops a table that is being copied. The
+//! decisions are made in [`weft_core::copy::moves`].
 
 use futures::FutureExt;
 use futures::future::BoxFuture;

@@ -1,4 +1,5 @@
-//! Counts the rows that a job would delete before it changes the table, and makes it wait for approval if they are many.
+//! Counts the rows that a copy would delete before it changes a table, and makes the copy wait for approval
+//! if they are many.
 
 use weft_core::copy::deletes::DeletedBy;
 use weft_core::copy::job::{CopyStep, StoredJob};

@@ -1,5 +1,6 @@
-//! The steps of a table without a key. It is filled by a [reload](weft_core::copy::reload), which replaces all rows of the
-//! target, and it is reloaded again if a comparison finds that it differs.
+//! Copies and compares a table without a primary key. Such a table is filled by a
+//! [reload](weft_core::copy::reload), which replaces all rows of the target, and it is reloaded again if a
+//! comparison finds that it differs.
 
 use tokio::time::Instant;
 use weft_core::copy::chunk::ChunkSize;

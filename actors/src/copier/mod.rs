@@ -1,20 +1,21 @@
-//! Runs the copy jobs of one direction, in passes. Each pass starts from what the target has stored, and has one session
-//! there, so that any other node can take over. The decisions are in [`weft_core::copy`].
+//! Copies the existing rows of tables for one direction (an initial load). The copier runs its jobs in
+//! passes. Each pass opens one session at the target and starts from the jobs stored there, so that any other
+//! node can take over. The decisions are made in [`weft_core::copy`].
 //!
-//! | file | what |
+//! | Module | Contents |
 //! |---|---|
-//! | `ports` | what the copier needs from its node |
-//! | `sites` | the requests to the nodes that serve the instances |
-//! | `report` | the JSON of `/v1/copies` |
-//! | `book` | the jobs of the direction, and their progress |
-//! | `follow` | restarts the jobs whose tables were renamed, emptied or dropped |
-//! | `guard` | makes a job wait for approval if it would delete many rows |
-//! | `prepare` | creates the tables, and resumes the channel after a gap |
-//! | `objects` | creates views, triggers, routines and events |
-//! | `fill` | copies the rows |
-//! | `compare` | repairs the rows that still differ |
-//! | `cascades` | orders and repeats the comparisons of tables with cascading foreign keys |
-//! | `keyless` | copies and compares a table without a key |
+//! | `ports` | What the copier needs from its node. |
+//! | `sites` | The requests to the nodes that serve the instances. |
+//! | `report` | The JSON of `/v1/copies`. |
+//! | `book` | The jobs of the direction, and their progress. |
+//! | `follow` | Restarts the jobs whose tables were renamed, truncated or dropped. |
+//! | `guard` | Makes a job wait for approval if it would delete many rows. |
+//! | `prepare` | Creates the tables, and resumes the channel after a gap. |
+//! | `objects` | Creates views, triggers, routines and events. |
+//! | `fill` | Copies the rows. |
+//! | `compare` | Repairs the rows that still differ. |
+//! | `cascades` | Orders and repeats the comparisons of tables with cascading foreign keys. |
+//! | `keyless` | Copies and compares a table without a key. |
 
 pub mod book;
 mod cascades;
@@ -74,7 +75,7 @@ struct CopyPass<'a> {
     session: Mutex<Box<dyn CopySession>>,
 }
 
-/// Closes the book however the copier ends.
+/// Clears the job list when the copier ends, for whatever reason.
 struct OpenBook<'a>(&'a CopyBook);
 
 impl Drop for OpenBook<'_> {
@@ -143,7 +144,8 @@ impl Copier<'_> {
         book.signal_stale(route);
         signals.is_unplanned.set(false);
         book.direction.wake();
-        // Only now, so that changes are applied even if the source cannot tell about its statements.
+        // The error is raised only now, so that changes are applied even if the source cannot report its
+        // statements.
         followed?;
         if pass.bridge().boxed().await? && pass.follow().boxed().await? {
             return Ok(());

@@ -1,4 +1,5 @@
-//! Creates the stored objects that the target lacks. Triggers wait until their tables are copied.
+//! The step of a copy that creates the views, triggers, routines and events that the target lacks. Triggers
+//! wait until their tables are copied.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! What a copy is asked for, and how far it is: the JSON of `/v1/copies`.
+//! The JSON of `/v1/copies`: the requests that start, stop and approve table copies, and the reports of their
+//! progress.
 
 use std::fmt;
 
@@ -28,7 +29,7 @@ pub struct CopyOrder {
     pub dry_run: bool,
 }
 
-/// What is to be stopped; null: any.
+/// Selects the copies to stop. A null field matches any.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CopyChoice {
@@ -209,7 +210,7 @@ impl DirectionCopy {
                 && self.tables.iter().all(is_at_rest)
     }
 
-    /// How far it is, and what it waits for.
+    /// Describes the progress on one line, with what the copy is waiting for.
     pub fn line(&self) -> String {
         let done = self.tables.iter().filter(|table| table.state == CopyState::Done).count();
         let mut line =

@@ -30,12 +30,12 @@ pub trait CopySites: Send + Sync {
 pub enum CopyRequest {
     /// A source refuses it until the channel's tables are captured, so that every write after the reply is replicated.
     Look { channel: String, tables: TableFilter, question: TableQuestion },
-    /// `Micros`: the time of the newest version that it knows.
+    /// `Micros`: the time of the newest version in the instance's ledger.
     NewestVersion,
-    /// `Scn`: how far it is captured. A capture that is stopped at a gap is restarted.
+    /// `Scn`: how far the instance is captured. A capture that is stopped at a gap is restarted.
     Tip,
-    /// `Option<TableMoves>`: its statements after this SCN, up to now. Without an SCN the answer only tells where now is.
-    /// None: its capture is stopped at a gap.
+    /// `Option<TableMoves>`: the instance's renames, truncations and drops after this SCN. Without an SCN,
+    /// the reply has only the current position. It is `None` if capture is stopped at a gap.
     Moves(Option<Scn>),
     /// `ObjectLook`.
     Objects(ObjectQuestion),
@@ -49,7 +49,8 @@ pub enum CopyRequest {
 pub enum TableQuestion {
     /// `Vec<TableName>`: the channel's tables, except for these.
     Tables { without: TableFilter },
-    /// `(HelperFinder, Vec<TableName>)`: what its binlog says about helper tables, and all of its tables.
+    /// `(HelperFinder, Vec<TableName>)`: what the instance's binlog shows about helper tables, and all of its
+    /// tables.
     Helpers,
     /// `Vec<String>`: the schemas in which the channel may have tables.
     Schemas,
@@ -67,7 +68,7 @@ pub enum DirectionRequest {
     Stop(Option<String>),
     /// `usize`: how many jobs were waiting for approval and have it now; of one table, or all.
     Approve(Option<String>),
-    /// `bool`: rows are still to be filled into the table of this name there, or it is not known yet.
+    /// `bool`: the target's table of this name is not completely filled, or that is not known yet.
     IsFilling(TableName),
     /// `bool`: the direction is stopped, because changes were lost.
     IsAtGap,

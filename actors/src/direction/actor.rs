@@ -1,4 +1,4 @@
-//! The direction actor: its life and its state.
+//! The direction actor: recovers from the marks at the target, runs, stops on errors and retries.
 
 mod commands;
 mod copies;
@@ -36,9 +36,9 @@ use crate::sink::progress::Broken;
 use crate::task;
 use sides::Sides;
 
-/// How often the cause of a stop is tried again.
+/// The pause before a stopped direction retries.
 const RETRY: Duration = Duration::from_secs(3);
-/// The first try after a lost connection: most are back at once.
+/// The pause before the first retry after a lost connection, which is usually back at once.
 const RETRY_SOON: Duration = Duration::from_millis(300);
 const TICK: Duration = Duration::from_millis(500);
 
@@ -52,37 +52,37 @@ pub struct DirectionState {
     pub(super) stopped_at: Option<Stop>,
     /// The last statement that could have stopped the direction, and its SCN.
     last_statement: Option<(Scn, Ddl)>,
-    /// An operator skips statements up to here.
+    /// An operator has skipped all statements up to this SCN.
     pub(super) skips_through: Scn,
     repeats: repeats::RepeatQuestions,
-    /// What a direction that never ran waits for, and how long until its next try.
+    /// What a direction that has never run is waiting for, and the backoff until its next attempt.
     waiting: Option<(Reason, Backoff)>,
-    /// This actor took the direction over once: from then on it takes it from nobody who lives.
+    /// This actor has owned the direction before, so it never takes it back from a live owner.
     owned_once: bool,
     pub(super) paused: bool,
-    /// The node gives the direction up: nothing begins any more.
+    /// The node is giving up the direction, so no new incarnation starts.
     pub(super) leaving: bool,
     pub(super) draining: Option<RpcReplyPort<()>>,
-    /// Though paused, it goes on to just before this SCN; whether it is there.
+    /// A paused direction still runs to just before this SCN. The flag says whether it has arrived.
     before: Option<(Scn, bool)>,
-    /// Between two lives.
+    /// The mass-delete guard, which is kept here between two incarnations.
     fuse: Option<Fuse>,
-    /// As the last recovery found them.
+    /// The held-table queues, as the last recovery found them.
     lines: SideLines,
-    /// Of the main line.
+    /// The actors of the held-table queues. Only the main queue has any.
     sides: Sides,
-    /// A line is parted or joined, and the recovery behind that is not over.
+    /// A queue is being split off or joined, and the recovery after that has not finished.
     is_regrouping: bool,
-    /// Of a side line: what it waited at last, since when.
+    /// For a held-table queue: the change at which it last waited, and since when.
     waits_since: Option<(Scn, Instant)>,
-    /// Of the next life.
+    /// The number of shards in the next incarnation.
     shards: u16,
 }
 
 pub(super) enum Life {
-    /// Nothing runs: paused, stopped, or not begun.
+    /// Nothing runs, because the direction is paused, stopped or not started.
     Resting,
-    /// Ends with this life: an old owner that still took over would shut the new one out.
+    /// The task ends with the incarnation, or a former owner could fence off the new one.
     Recovering {
         _taking_over: JoinSet<()>,
     },
@@ -104,7 +104,7 @@ impl Actor for Direction {
         let now = args.clock.now();
         args.board.update(|status| status.watermark_moved = now);
         let paused = *args.paused.borrow();
-        // What an actor before this one died for is there until this one gets on.
+        // The reason why the previous actor crashed is shown until this one makes progress.
         let DirectionStatus { phase, reason, stopped_at: scn, .. } = args.board.get();
         let reason = reason.filter(|_| phase == Phase::Stopped);
         let stopped_at = reason.map(|reason| Stop { scn, reason, kind: StopKind::Broken });
@@ -196,7 +196,7 @@ impl Actor for Direction {
         Ok(())
     }
 
-    /// A pull would go on until it has something to say.
+    /// Ends the pull, which would otherwise keep running until its next message.
     async fn post_stop(
         &self,
         _: ActorRef<DirectionMessage>,
@@ -208,7 +208,7 @@ impl Actor for Direction {
         Ok(())
     }
 
-    /// A shard that died without a word broke an invariant: end this life and recover.
+    /// A shard crashes only because of a bug. The incarnation then ends, and the direction recovers.
     async fn handle_supervisor_evt(
         &self,
         myself: ActorRef<DirectionMessage>,
@@ -279,7 +279,7 @@ impl DirectionState {
                 let watermark = ready.start.watermark.scn;
                 match self.stopped_at.as_ref().filter(|stop| shows_later(stop)) {
                     _ if self.args.side().is_some() => {}
-                    // Tried again every few seconds: whether it goes on is told when it does.
+                    // The change is retried every few seconds, so only its success is logged as info.
                     Some(_) => {
                         tracing::debug!(direction, %watermark, "retrying the change")
                     }
@@ -349,7 +349,7 @@ impl DirectionState {
 
     fn shard_died(&mut self, myself: &ActorRef<DirectionMessage>, who: ActorId, error: &str) {
         let Life::Running(run) = &self.life else { return };
-        // One of an earlier life says nothing of this one.
+        // A shard of an earlier incarnation is ignored.
         let Some(broken) = run.died(who) else { return };
         tracing::error!(direction = self.args.direction(), error, "a shard crashed");
         let (scn, whole) = match broken {
@@ -368,7 +368,7 @@ impl DirectionState {
         self.stop(myself, Stop { scn: None, reason, kind: StopKind::Broken });
     }
 
-    /// Forgets why the life before ended, once this one shows that it is gone.
+    /// Clears the reason of the last stop, once this incarnation shows that its cause is gone.
     fn forget_stop(&mut self) {
         let Life::Running(run) = &self.life else { return };
         if self.stopped_at.as_ref().is_some_and(|stop| !shows_later(stop) && run.is_past(stop.kind)) {
@@ -384,7 +384,7 @@ impl DirectionState {
         if let Some(stop) = run.admit(now) {
             return self.stop(myself, stop);
         }
-        // Before the shards get anything, so that no report says less than the target has.
+        // This comes first, so that no progress report claims less than the target has.
         let bounds = Some((run.watermark(), run.reached()));
         self.args.board.update(|status| status.extent.bounds = bounds);
         run.drive(now);
@@ -409,14 +409,14 @@ impl DirectionState {
         if has_renewed || passed.is_some() {
             self.show();
         }
-        // Last: whoever sees the watermark there finds no reason any more that held before it.
+        // This comes last, so that no reader sees the new watermark with an outdated reason.
         self.args.board.update(|status| status.passed(watermark, now));
         self.look_at_statement(myself);
         self.look_at_gate(myself);
         self.look_at_repeat(myself);
     }
 
-    /// The source's node is not there yet, or has not reached its instance: no trouble, but a start.
+    /// Retries a first start. The source's node is not ready yet, which is not an error.
     fn wait_for_start(&mut self, myself: &ActorRef<DirectionMessage>, reason: Reason) {
         let (told, backoff) = self.waiting.take().unzip();
         let mut backoff = backoff.unwrap_or_default();
@@ -424,7 +424,7 @@ impl DirectionState {
             let (direction, code) = (self.args.direction(), reason.code.as_str());
             tracing::info!(direction, code, %reason, "the direction cannot start yet");
         }
-        // Where all begins at once, the source's node is ready a moment later.
+        // If all nodes start together, the source's node is ready a moment later.
         let wait = backoff.next(rand::random()).min(RETRY_SOON);
         self.rest();
         self.waiting = Some((reason, backoff));
@@ -433,7 +433,7 @@ impl DirectionState {
         myself.send_after(wait, move || DirectionMessage::Again(incarnation));
     }
 
-    /// Ends this life, says why, and tries again later.
+    /// Ends this incarnation, reports why, and schedules a retry.
     pub(super) fn stop(&mut self, myself: &ActorRef<DirectionMessage>, stop: Stop) {
         let direction = self.args.direction();
         let soon = stop.kind == StopKind::ConnectionLost && self.stopped_at.is_none();
@@ -441,7 +441,7 @@ impl DirectionState {
         let trace_id = stop.scn.and_then(|scn| self.args.trace.id(scn)).map(tracing::field::display);
         let scn = stop.scn.map(tracing::field::display);
         let (code, reason) = (stop.reason.code.as_str(), stop.reason.to_string());
-        // A cause that stays is met again every few seconds, and was told.
+        // A lasting cause recurs every few seconds, but is logged as a warning only once.
         if told {
             tracing::debug!(direction, scn, trace_id, code, reason, "still stopped");
         } else {
@@ -450,7 +450,7 @@ impl DirectionState {
         }
         self.args.metrics.stopped(stop.kind);
         self.rest();
-        // They are the new owner's too.
+        // The held-table queues now belong to the new owner too.
         if stop.kind == StopKind::Fenced {
             self.lines = SideLines::default();
         }
@@ -461,7 +461,7 @@ impl DirectionState {
             .send_after(if soon { RETRY_SOON } else { RETRY }, move || DirectionMessage::Again(incarnation));
     }
 
-    /// Ends what runs, and makes everything that it still says stale.
+    /// Ends the incarnation, so that all its later messages are dropped.
     pub(super) fn rest(&mut self) {
         self.incarnation.0 += 1;
         self.is_regrouping = false;
@@ -491,7 +491,7 @@ impl DirectionState {
     }
 }
 
-/// Whether only applying the change, or the answer of the source's node, can show that the cause is gone.
+/// Whether only applying the change, or a reply of the source's node, can show that the cause is gone.
 fn shows_later(stop: &Stop) -> bool {
     stop.scn.is_some() || stop.kind == StopKind::SameServer
 }

@@ -1,4 +1,5 @@
-//! What a direction is made with.
+//! The arguments of a direction actor: its configuration, its ports to the source and the target, and the
+//! shared state that it writes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +28,7 @@ use crate::trace::direction::DirectionTrace;
 /// Where a pull begins.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PullFrom {
-    /// Exclusive; None: where the source's node says that the channel begins.
+    /// The pull starts after this SCN (exclusive). With `None`, it starts at the channel's stored start.
     pub after: Option<Scn>,
     /// See [`weft_core::link::message::Pull::renews_to`].
     pub renews_to: Option<Scn>,
@@ -50,11 +51,10 @@ pub enum StartObstacle {
 /// Checks whether a direction may start for the first time.
 pub type CheckStart = Arc<dyn Fn() -> BoxFuture<'static, Result<(), StartObstacle>> + Send + Sync>;
 
-/// What a direction is made with.
 #[derive(Clone)]
 pub struct DirectionArgs {
     pub channel: String,
-    /// Full names of the instances.
+    /// The full names of the source and the target.
     pub source: String,
     pub target_name: String,
     pub schedule: ScheduleConfig,
@@ -65,17 +65,17 @@ pub struct DirectionArgs {
     pub batch_rows_max: usize,
     pub fence_timeout: Duration,
     pub target: Arc<dyn Target>,
-    /// The target's ledger, where the target is captured too.
+    /// The target's ledger, if the target is captured too.
     pub ledger: Option<Arc<SharedLedger>>,
     pub pulls: StartPull,
-    /// None: the direction starts without a check.
+    /// With `None`, the direction starts without a check.
     pub check_start: Option<CheckStart>,
-    /// The source passes on what others changed.
+    /// The source relays changes from other instances.
     pub is_relayed: bool,
-    /// What the site agreed on: an operator stopped the direction, until one resumes it.
+    /// True while the site's shared state says that an operator has paused the direction.
     pub paused: watch::Receiver<bool>,
     pub copy: Arc<CopySignals>,
-    /// None: its target holds no tables, and runs no statements.
+    /// It is `None` if the target can neither hold tables nor run statements.
     pub holding: Option<Holding>,
     pub watermarks: Arc<dyn WatermarkStore>,
     pub clock: Arc<dyn Clock>,
@@ -90,12 +90,12 @@ impl DirectionArgs {
         format!("{}:{}>{}", self.channel, self.source, self.target_name)
     }
 
-    /// Where its intake has asked something, or it has side lines.
+    /// Call it only if the intake has stopped at a gate, or if there are held-table queues.
     pub(super) fn holding(&self) -> &Holding {
         self.holding.as_ref().expect("without it nothing is asked, and no line parts")
     }
 
-    /// None: this is the main line.
+    /// The link to the main queue, or `None` if this is the main queue.
     pub(super) fn side(&self) -> Option<&SideLink> {
         self.holding.as_ref()?.side.as_ref()
     }
@@ -105,12 +105,12 @@ impl DirectionArgs {
         self.transforms.of(table).map_or(table, |transform| transform.target()).clone()
     }
 
-    /// The other way round.
+    /// The source's name of a table of the target.
     pub(super) fn at_source(&self, table: &TableName) -> TableName {
         self.transforms.into_target(table).map_or(table, |transform| &transform.table).clone()
     }
 
-    /// One-way channels ask no ledger, but the engine wants one to ask.
+    /// One-way channels never consult a ledger, but the applier requires one.
     pub fn ledger_or_empty(&self) -> Arc<SharedLedger> {
         self.ledger.clone().unwrap_or_else(|| Arc::new(SharedLedger::new(Ledger::default())))
     }

@@ -1,4 +1,5 @@
-//! A direction's part in a [copy](weft_core::copy): it puts chunks among its changes, and says what came of them.
+//! A direction's part in a table [copy](weft_core::copy). It schedules the copied chunks among the replicated
+//! changes, and reports the outcome of each chunk to the copier.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,35 +18,38 @@ use weft_core::transaction::Ddl;
 use super::reloads::OpenReloads;
 use crate::board::Board;
 
-/// What a direction and whoever copies into it tell each other, over all its lives.
+/// The state that a direction and its copier share. It lasts across the direction's incarnations.
 #[derive(Default)]
 pub struct CopySignals {
-    /// Nothing is applied until it was seen which tables the target has, and which are empty.
+    /// While this is true nothing is applied, because it is not known yet which tables the target has and
+    /// which are empty.
     pub is_unplanned: Board<bool>,
-    /// The target's ledger drops nothing: a row that was deleted there may still be in a chunk.
+    /// While this is true the target's ledger expires nothing, because a chunk may still contain a row that
+    /// was deleted there.
     pub is_filling: Board<bool>,
-    /// Their rows give way to changes that take their unique values.
+    /// The tables whose rows are evicted when a change needs one of their unique values.
     pub stale: Board<StaleTables>,
-    /// How far the copy is, or what it waits for; None: there is none.
+    /// The progress of the copy, or what it waits for. It is `None` if no copy is running.
     pub standing: Board<Option<String>>,
-    /// Which tables were left incomplete by a copy that was stopped; None: no table was.
+    /// Describes the tables that a stopped copy has left incomplete, if there are any.
     pub incomplete: Board<Option<String>>,
-    /// The target was taken over. It may have lost its last commits, and with them the end of a copy.
+    /// Notified after each recovery. The target may have lost its last commits, and with them the end of a
+    /// copy.
     pub recovered: Notify,
 }
 
-/// What came of a chunk. Where the direction's life ends first, nothing is said.
+/// The outcome of a chunk. None is sent if the direction's incarnation ends first.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ChunkOutcome {
-    /// Committed, and so are the changes of the rows that were dropped from it.
+    /// The chunk is committed, and so are the changes that superseded some of its rows.
     Written { inserted: u64, in_doubt: u64 },
-    /// To be read again: its table was altered, or the source is another server.
+    /// The chunk must be read again, because its table was altered or the source has failed over.
     Void,
-    /// Nothing was written; why, and what to do.
+    /// Nothing was written. The text says why, and what to do.
     Refused(String),
 }
 
-/// Of one life.
+/// The chunks that are open in one incarnation.
 #[derive(Default)]
 pub(super) struct OpenChunks {
     pub windows: ChunkWindows,
@@ -55,7 +59,7 @@ pub(super) struct OpenChunks {
 
 struct AwaitedChunk {
     reply: oneshot::Sender<ChunkOutcome>,
-    /// Its place in the stream, once it has one.
+    /// The SCN after which the chunk was scheduled. It is zero until then.
     behind: Scn,
     outcome: Option<ChunkOutcome>,
 }
@@ -77,7 +81,7 @@ impl OpenChunks {
         self.reloads.altered(ddl);
     }
 
-    /// Schedules the chunks whose place has come.
+    /// Schedules the chunks whose SCN the stream of changes has reached.
     pub fn schedule(
         &mut self,
         scheduler: &mut Scheduler,
@@ -100,7 +104,7 @@ impl OpenChunks {
         }
     }
 
-    /// Tells of those that have ended, and forgets those that nobody waits for.
+    /// Reports the chunks that have ended, and forgets those for which the copier no longer waits.
     pub fn answer(&mut self, watermark: Scn) {
         self.reloads.answer();
         let is_over = |chunk: &AwaitedChunk| {

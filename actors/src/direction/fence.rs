@@ -1,4 +1,5 @@
-//! Waits until the target's own history has everything that the target has committed.
+//! Waits until capture has read the target's binlog up to its latest commit. After that, the target's event
+//! buffer has every DDL statement that has run there.
 
 use std::time::Duration;
 

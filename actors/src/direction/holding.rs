@@ -1,4 +1,5 @@
-//! What a direction needs to [hold tables](weft_core::hold), and what its lines share with each other.
+//! The settings and ports that a direction needs to run DDL and [hold tables](weft_core::hold), and the state
+//! that its main queue shares with its held-table queues.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,37 +25,37 @@ use crate::report::status::DirectionStatus;
 pub struct Holding {
     pub policy: DdlPolicy,
     pub fuse: Option<FuseLimit>,
-    /// A statement may block writes to a table with up to this many rows. None: to any table.
+    /// A statement may block writes to a table with up to this many rows. `None` means any table.
     pub ddl_rows_max: Option<u64>,
-    /// The channel's tables are compared without being asked.
+    /// The channel's tables are compared automatically.
     pub is_compared: bool,
     pub migration_tables: MigrationTables,
-    /// Changes are applied so long after their commit.
+    /// Changes are applied this long after their commit.
     pub delay: Duration,
     pub two_way: bool,
     pub filter: RowFilter,
     pub target: Arc<dyn HoldingTarget>,
     pub source: Arc<dyn SourceTables>,
-    /// The target's own, where it is captured.
+    /// The target's own event buffer, if the target is captured.
     pub history: Option<Arc<dyn EventBuffer>>,
-    /// None: this is the main line.
+    /// It is `None` for the main queue.
     pub side: Option<SideLink>,
 }
 
-/// What a side line and its main line tell each other.
+/// The state that a held-table queue shares with the main queue.
 #[derive(Clone)]
 pub struct SideLink {
     pub(super) id: LineId,
-    /// The main line's watermark, which the side line never passes.
+    /// The main queue's watermark, which the held-table queue never passes.
     pub(super) bound: Board<Scn>,
-    /// How far the other side lines let it go.
+    /// How far the other held-table queues let this one advance.
     pub(super) limit: Board<LineLimit>,
     pub(super) report: Board<SideReport>,
-    /// What the side line applies is counted there.
+    /// The main queue's status, which also counts what this queue applies.
     pub(super) main: Board<DirectionStatus>,
 }
 
-/// A side line is either at its hold or catching up, so it has little to read again after a restart.
+/// A held-table queue is either at its hold or catching up, so it has little to read again after a restart.
 #[derive(Default)]
 pub(super) struct WatermarkInMemory(Board<Option<StoredWatermark>>);
 
@@ -68,18 +69,18 @@ impl WatermarkStore for WatermarkInMemory {
     }
 }
 
-/// The result of examining a change at which a line's intake has stopped.
+/// The result of examining a change at which a queue's intake has stopped.
 #[derive(Debug)]
 pub enum Finding {
     /// The statement is dealt with.
     Settled,
-    /// The table has so many rows.
+    /// The table has this many rows at the target.
     Counted(Losses, u64),
     /// These tables wait, by the source's names.
     Waits(Hold, Vec<TableName>),
     /// The statement waits, but rows may overtake it.
     Defers(Hold, Vec<TableName>),
-    /// The line has a new order.
+    /// A new order was stored for the queue, so it must restart.
     Ordered,
     Failed(TargetError),
 }

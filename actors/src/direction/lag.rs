@@ -1,13 +1,13 @@
-//! How far a direction is behind, end to end.
+//! Measures a direction's end-to-end lag from the source's heartbeats.
 
 use std::collections::VecDeque;
 
 use weft_core::scn::Scn;
 use weft_core::time::Micros;
 
-/// Lag by heartbeats: the time from a heartbeat's writing at the source to the moment when all that
-/// was committed before it is applied at the target. Between heartbeats the newest measure stands;
-/// when heartbeats fail to come through, the lag grows with the clock.
+/// The lag is the time from writing a heartbeat at the source until everything that was committed before it
+/// is applied at the target. The last measurement is valid until the next heartbeat. If heartbeats stop
+/// arriving, the lag grows with the clock.
 #[derive(Debug)]
 pub struct Lag {
     /// Heartbeats above the watermark, in SCN order.
@@ -18,14 +18,15 @@ pub struct Lag {
     sample_us: u64,
 }
 
-/// Heartbeats kept above the watermark: an hour of them. Past that every second one is dropped.
+/// The most heartbeats kept above the watermark, which is an hour's worth. Beyond that, every second one is
+/// dropped.
 const PENDING_MAX: usize = 3_600;
 /// A heartbeat may be this late before the lag grows: twice its interval.
 const LATE_US: u64 = 2_000_000;
 
 impl Lag {
-    /// A direction that begins now, at a watermark of this source time ([`Micros::ZERO`]: not known).
-    /// It is as far behind as that, until a heartbeat comes through.
+    /// Starts measuring at a watermark with this source time, which is [`Micros::ZERO`] if it is unknown.
+    /// Until a heartbeat is applied, the lag is the age of that watermark.
     pub fn new(now: Micros, watermark_time: Micros) -> Lag {
         let newest = (watermark_time > Micros::ZERO).then_some(watermark_time);
         let sample_us = newest.map_or(0, |newest| now.since(newest));
@@ -44,7 +45,7 @@ impl Lag {
         self.pending.push_back((scn, written));
     }
 
-    /// The watermark moved: measures by the newest heartbeat at or below it.
+    /// Takes a measurement from the newest heartbeat at or below the new watermark.
     pub fn passed(&mut self, watermark: Scn, now: Micros) {
         let mut passed = None;
         while self.pending.front().is_some_and(|(scn, _)| *scn <= watermark) {
@@ -92,7 +93,7 @@ mod tests {
         assert_eq!(lag.now(Micros::from_secs(130)), 30_000_000);
     }
 
-    /// The node was away for an hour, and the source wrote on.
+    /// The node was down for an hour, while the source kept writing.
     #[test]
     fn a_direction_that_comes_back_lags_since_its_watermark() {
         let second = |n: u64| Micros::from_secs(n);

@@ -1,4 +1,4 @@
-//! What may be said to a direction, and by whom.
+//! The messages of the direction actor, each with its sender, and the commands that an operator can give it.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ use crate::ports::TargetError;
 use crate::pulled::Pulled;
 use crate::sink::shard::FromShard;
 
-/// Which life of the direction a message belongs to.
+/// Numbers the recoveries of a direction. A message from an earlier incarnation is dropped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Incarnation(pub u64);
 
@@ -29,43 +29,45 @@ pub struct Incarnation(pub u64);
 pub enum DirectionMessage {
     /// From the operator, or at the actor's start: recover and run.
     Begin,
-    /// From the direction's own timer: recover and run, if nothing began since the stop that set it.
+    /// From its own timer: recover and run, unless another incarnation has started since the stop.
     Again(Incarnation),
-    /// From the recovery task: the marks are read and the probe came back, or why not.
+    /// From the recovery task: its result.
     Recovered(Incarnation, Result<Ready, RecoveryError>),
-    /// From the pull: bounded by the credit that the direction gave.
+    /// From the pull. The direction's credit limits how much is queued.
     Pulled(Incarnation, Vec<Pulled>),
-    /// From the pull of this incarnation: it ended, which only a panic makes it do.
+    /// From the pull: it has ended, which only a panic causes.
     PullEnded(Incarnation),
     /// From a shard.
     Shard(Incarnation, FromShard),
-    /// From the direction's own task: why the statement that it stands at stops it; None: it is skipped.
+    /// From its own task: why the current statement stops the direction, or `None` if it is skipped.
     Judged(Incarnation, Option<Stop>),
-    /// From the direction's own task: what its intake asked, and how long it took to find out.
+    /// From its own task: the result of examining the change at the gate, and how long that took.
     Found(Incarnation, Finding, Duration),
-    /// From its own timer: the statement with this SCN may still run; what it is to say then.
+    /// From its own timer: the statement with this SCN may still be running. If so, this hold applies.
     TakesLong(Incarnation, Scn, Finding),
-    /// From its own task: a side line was parted or joined, or why not.
+    /// From its own task: the result of splitting off or joining a held-table queue.
     Regrouped(Incarnation, Result<(), TargetError>),
-    /// From its own timer, while it waits for a side line to come up to it.
+    /// From its own timer, while it waits for a held-table queue to catch up.
     Joining(Incarnation),
-    /// To a side line: try again what it waits at. From its own timer; or from the main line, which has given it an order.
+    /// Restart the queue and retry its change. It comes from the queue's own timer, or from the main queue
+    /// after that has stored an order.
     Retry(Option<Incarnation>),
-    /// From the direction's own timer, twice a second: lag and stored watermark.
+    /// From its own timer, twice a second: update the lag and store the watermark.
     Tick,
     /// From its pacer: the throttle may be open again.
     Wake,
-    /// From a copy, before it asks for a chunk of this table. Not answered unless the direction runs.
+    /// From a copy, before it reads a chunk of this table. There is no reply unless the direction is running.
     OpenChunk(TableName, RpcReplyPort<(Incarnation, ChunkId, oneshot::Receiver<ChunkOutcome>)>),
     /// From a copy: the chunk that it has read since.
     Chunk(Incarnation, ChunkId, Box<Delivery>),
-    /// From a copy, before it asks for the snapshot of a table without a key. Not answered unless the direction runs.
+    /// From a copy, before it reads the snapshot of a table without a key. There is no reply unless the
+    /// direction is running.
     OpenReload(TableName, ChunkSize, RpcReplyPort<ReloadPort>),
-    /// From the operator: these statements are to run without being held when the side line gets to them.
+    /// From the operator: run these statements without holding them when the held-table queue reaches them.
     PassStatements(LineId, Vec<Scn>, RpcReplyPort<Result<(), String>>),
     /// From the operator, through the admin API.
     Command(Command, RpcReplyPort<Result<(), String>>),
-    /// From the direction's own task: the target can go back behind this SCN, as an operator wants.
+    /// From its own task: the target has confirmed that the operator's rewind to this SCN is possible.
     Rewind(Scn, RpcReplyPort<Result<(), String>>),
     /// From the node: finish what is in flight, commit it, and stop.
     Drain(RpcReplyPort<()>),
@@ -75,22 +77,23 @@ pub enum DirectionMessage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Command {
     Pause,
-    /// Go on. With the SCN of a statement that stopped the direction: it was dealt with at the target, and is skipped.
+    /// Resume. With the SCN of a statement that stopped the direction, it also skips that statement, which
+    /// was dealt with by hand.
     Resume(Option<Scn>),
     /// Skip this change, which the direction stopped at.
     Skip(Scn),
     /// Apply or skip the change that may be a repeat, and all that are in doubt with it.
     Decide(Scn, RepeatDecision),
-    /// Skip the statement that the direction stopped at, and over all that follow up to this SCN.
+    /// Skip the statement at which the direction has stopped, and all later statements up to this SCN.
     SkipStatements(Scn),
-    /// Say whether it could begin again behind this SCN.
+    /// Check whether a rewind to this SCN is possible.
     MayRewind(Scn),
-    /// Begin again behind this SCN.
+    /// Apply the changes after this SCN again.
     Rewind(Scn),
-    /// Go on behind this SCN: what came before it cannot be had, and a copy makes up for it.
+    /// Continue after this SCN. The changes before it are lost, and a copy makes up for them.
     SkipTo(Scn),
-    /// Of a paused direction: go on, without any delay, to just before this SCN.
+    /// Let a paused direction run to just before this SCN, ignoring its delay.
     RunUntil(Scn),
-    /// Of the tables that are held under this number.
+    /// Pass or skip the hold with this number.
     WayOut(u32, WayOut),
 }

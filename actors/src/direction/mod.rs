@@ -1,11 +1,13 @@
-//! The direction stage: one way of a channel, from its source's event buffer to its target.
+//! Runs a direction, which is one half of a channel: it pulls changes from the source's event buffer and
+//! applies them to the target.
 //!
-//! [`actor`] owns the life of a direction: it recovers from the marks, pulls, hands out what
-//! `weft_core::channel::schedule` decides, and moves the watermark as its shards report. Every
-//! start, and every trouble that is more than a retry, is a recovery: nothing in memory is trusted
-//! across it. Each such life is an *incarnation*; what an older one still says is dropped.
+//! [`actor`] recovers its position from the marks at the target, starts the pull, hands changes to its shards
+//! as `weft_core::channel::schedule` decides, and advances the watermark as they report. Every start, and
+//! every error that a simple retry cannot fix, leads to a new recovery that trusts nothing in memory. The
+//! time from one recovery to the next is an *incarnation*. Messages from earlier incarnations are dropped.
 //!
-//! Tables that must wait get a [side line](weft_core::hold): another direction actor, a child of the first.
+//! Tables that must wait move to a [held-table queue](weft_core::hold). Each such queue is another direction
+//! actor, a child of the one that runs the main queue.
 
 pub mod actor;
 pub mod args;

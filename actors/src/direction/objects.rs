@@ -1,9 +1,9 @@
-//! Copies the [stored objects](weft_core::ddl::objects) that the target lacks.
+//! Copies the [stored objects](weft_core::ddl::objects) that the target lacks: views, triggers, routines and
+//! events. Replicated statements on such objects use two of its functions too, to read the target's history
+//! and to check triggers.
 //!
-//! The target's history and the check of triggers are used for replicated statements too.
-//!
-//! A copy holds the schema's statement lock from before it reads the source until it has created the objects. So no
-//! statement that came after the reading can run before the creation.
+//! A copy holds the schema's statement lock from before it reads the source until it has created the objects.
+//! A statement that the source runs after the read therefore cannot run at the target before the creation.
 
 use std::collections::BTreeSet;
 
@@ -108,7 +108,7 @@ pub async fn copy(
     copier.create_all(missing).await
 }
 
-/// At the source, and at the target.
+/// Looks up the objects at the source and at the target.
 async fn look(
     args: &DirectionArgs,
     session: &mut dyn StatementSession,
@@ -128,9 +128,9 @@ struct ObjectCopier<'a> {
     unfinished: &'a BTreeSet<TableName>,
 }
 
-/// Its functions return why something was not created.
+/// These methods return the reason if something was not created.
 impl ObjectCopier<'_> {
-    /// A schema without tables is not created by the copy of any.
+    /// Creates the schema if it is missing. No table copy does that for a schema without tables.
     async fn create_schema(&mut self, schema: &str) -> Result<Option<String>, TargetError> {
         let (source, target) = (self.source, self.target);
         let (Some(collation), None) = (&source.schema_collation, &target.schema_collation) else {
@@ -170,7 +170,8 @@ impl ObjectCopier<'_> {
     async fn create(&mut self, definition: &ObjectDefinition) -> Result<Option<String>, TargetError> {
         let args = self.args;
         if let Some(table) = &definition.table {
-            // One that is newer than the question was not checked, and is left to the next attempt.
+            // The table of a trigger that is newer than the lookup was not checked, so it is left to the next
+            // attempt.
             if self.unfinished.contains(table) || !self.question.tables.contains(table) {
                 return Ok(Some(format!("the rows of {table} are copied first")));
             } else if let Some(why) = fires_twice(args, [self.source, self.target], table, false) {

@@ -1,4 +1,5 @@
-//! Wakes a direction that has a throttle, and watches the target's replicas for it.
+//! The background tasks of a throttled direction. One wakes the direction regularly, so that it can use its
+//! rate limit. The other checks whether a replica of the target lags by more than `replica_lag_max`.
 
 use std::time::Duration;
 
@@ -18,10 +19,10 @@ use crate::task;
 const WAKE_EVERY: Duration = Duration::from_millis(50);
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// Ends when it is dropped.
+/// Dropping it ends the tasks.
 #[derive(Default)]
 pub(super) struct Pacer {
-    /// Which replica is waited for, in a line.
+    /// The reason that names the lagging replica, if there is one.
     lagging: Board<Option<Reason>>,
     tasks: JoinSet<()>,
 }
@@ -65,7 +66,7 @@ impl Pacer {
         self.lagging.get().is_some()
     }
 
-    /// Why rows wait that the throttle holds back.
+    /// The reason to show while the throttle holds rows back.
     pub fn held_up(&self) -> HeldUp {
         match self.lagging.get() {
             Some(reason) => HeldUp { reason, stands: true },

@@ -1,4 +1,7 @@
-//! The recovery of a direction: shut the old owner out, read the marks, and see the probe come back.
+//! Recovers a direction's position from the target, at every start and reconnection. It fences off the
+//! previous owner by raising the epoch in the marks, and reads the position from them. If the target is
+//! captured too, it then waits until that write, the probe, appears in the target's binlog. This proves that
+//! the ledger is up to date.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,40 +20,40 @@ use crate::caught::Panicked;
 use crate::ports::{Target, TargetError, WatermarkStore};
 use crate::pulled::Pulled;
 
-/// How long the probe mark may take to come back in the target's own stream.
+/// How long the probe may take to appear in the target's binlog.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What a recovery gives the direction to run with.
+/// The result of a recovery, from which the direction starts to run.
 #[derive(Debug)]
 pub struct Ready {
     pub epoch: Epoch,
-    /// Of the target's server.
+    /// The id of the target's server.
     pub server_id: u32,
     pub start: ScheduleStart,
     /// See [`crate::ports::Recovered::renews_to`].
     pub renews_to: Option<Scn>,
-    /// Each shard's own runs.
+    /// The ranges of SCNs that each shard has applied.
     pub runs: Vec<(u16, Vec<ScnRange>)>,
     pub shards: u16,
     pub lines: SideLines,
-    /// Those around the held tables. Only a main line reads them.
+    /// The foreign keys around the held tables. Only the main queue reads them.
     pub foreign_keys: ForeignKeyGraph,
     /// The changes after the watermark that an operator skipped.
     pub skipped: Vec<Scn>,
 }
 
-/// Why a recovery failed. All are tried again.
+/// Why a recovery failed. The direction retries after every error.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum RecoveryError {
     #[error(transparent)]
     Target(#[from] TargetError),
-    /// Never started: the source has to say where the channel begins.
+    /// The direction has never run, so the source must say where the channel starts.
     #[error("the direction has no position at its target yet")]
     NoMarks,
-    /// The source's node does not say yet where the channel begins.
+    /// The source's node cannot say yet where the channel starts.
     #[error("{0}")]
     NoStart(Reason),
-    /// It will not, until a person sees to it.
+    /// The channel cannot start until an operator intervenes.
     #[error("{0}")]
     StartRefused(Reason),
     #[error("{}", Reason::internal("taking over the direction", .0))]
@@ -83,15 +86,16 @@ impl RecoveryError {
 pub struct RecoveryContext {
     pub target: Arc<dyn Target>,
     pub target_name: String,
-    /// The name that the marks stand under: the channel's, or a side line's.
+    /// The name under which the marks are stored: that of the channel, or of a held-table queue.
     pub channel: String,
-    /// Its marks are made when it parts: where there are none, it has been joined.
+    /// This is a held-table queue. It gets its marks when it is created, so it has been joined if it has
+    /// none.
     pub is_side: bool,
     pub source_name: String,
     pub shards: u16,
-    /// The target's ledger, where the target is captured too: the probe comes back there.
+    /// The target's ledger, if the target is captured too. It reports the arrival of the probe.
     pub ledger: Option<Arc<SharedLedger>>,
-    /// Where this is stored by the direction's name.
+    /// Stores the direction's watermark, under the name in `direction`.
     pub watermarks: Arc<dyn WatermarkStore>,
     pub direction: String,
     /// Runs only while the direction has no marks.
@@ -114,7 +118,7 @@ pub async fn recover(context: &RecoveryContext, start: Option<Scn>) -> Result<Re
         &recovered.skipped,
         context.watermarks.load(&context.direction).as_ref(),
     );
-    // What was stored under the epoch before would be void after the next recovery.
+    // A watermark that was stored under the previous epoch would be invalid after the next recovery.
     let Watermark { scn: watermark, time } = start.watermark;
     let gtids = start.gtids.clone();
     let stored = StoredWatermark { watermark, time, epoch: recovered.epoch, committed: Vec::new(), gtids };
@@ -133,7 +137,7 @@ pub async fn recover(context: &RecoveryContext, start: Option<Scn>) -> Result<Re
     if let Some(ledger) = &context.ledger {
         let (server_id, probe) = (recovered.server_id, (&*context.channel, &*context.source_name));
         let returned = |within| ledger.probe_returned(server_id, probe, recovered.epoch, within);
-        // A binlog that is far behind is read on: to write another probe would only delay it.
+        // If capture is far behind, the recovery keeps waiting. Writing another probe would only delay it.
         let comes_back = async {
             returned(PROBE_TIMEOUT).await
                 || ledger.passed_while_it_reads(server_id, recovered.position, PROBE_TIMEOUT).await
@@ -154,9 +158,9 @@ pub async fn recover(context: &RecoveryContext, start: Option<Scn>) -> Result<Re
     Ok(ready)
 }
 
-/// Recovers, asking the source where to begin if the channel never ran. Who owned the direction once
-/// leaves a living owner alone: the new one killed the old one's sessions, which looks like a lost
-/// connection, and two owners would take the direction from each other for ever.
+/// Recovers, and asks the source where to start if the channel has never run. A former owner does not take
+/// the direction from a live owner. The new owner has killed its sessions, which looks like a lost
+/// connection, and the two would otherwise take the direction from each other forever.
 pub async fn take_over(
     context: &RecoveryContext,
     owned_once: bool,

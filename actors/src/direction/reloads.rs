@@ -1,4 +1,5 @@
-//! A direction's part in the [reload](weft_core::copy::reload) of tables without a key.
+//! A direction's part in the [reload](weft_core::copy::reload) of tables without a key. It schedules the
+//! writes of the snapshot, and diverts the table's replicated changes meanwhile.
 
 use std::sync::Arc;
 
@@ -9,7 +10,8 @@ use weft_core::delivery::{ChunkId, Delivery, Unit};
 use weft_core::filter::transform::Transformer;
 use weft_core::transaction::Ddl;
 
-/// The copier's ends of a reload. Both close when the reload or the direction's life ends. Dropping them ends the reload.
+/// The copier's two channels of a reload. Both close when the reload or the direction's incarnation ends.
+/// Dropping them ends the reload.
 #[derive(Debug)]
 pub struct ReloadPort {
     /// The direction must be woken after each part.
@@ -18,7 +20,7 @@ pub struct ReloadPort {
     pub end: oneshot::Receiver<Result<ReloadEnd, String>>,
 }
 
-/// Of one life.
+/// The reloads that are open in one incarnation.
 #[derive(Default)]
 pub(super) struct OpenReloads(Vec<OpenReload>);
 
@@ -26,7 +28,7 @@ struct OpenReload {
     reload: Reload,
     parts: mpsc::Receiver<SnapshotPart>,
     end: oneshot::Sender<Result<ReloadEnd, String>>,
-    /// The write that is with the shards.
+    /// The write that a shard is currently applying.
     writing: Option<ChunkId>,
     refusal: Option<String>,
 }
@@ -49,7 +51,7 @@ impl OpenReloads {
         self.0.iter_mut().for_each(|open| open.reload.altered(ddl));
     }
 
-    /// A chunk has affected so many rows, or was refused.
+    /// Records that a write has affected this many rows, or was rejected.
     pub fn written(&mut self, id: ChunkId, result: Result<u64, String>) {
         let Some(open) = self.0.iter_mut().find(|open| open.writing == Some(id)) else { return };
         match result {
@@ -58,7 +60,7 @@ impl OpenReloads {
         }
     }
 
-    /// Schedules the next write of each reload that has none with the shards.
+    /// Schedules the next write of each reload that has none in progress.
     pub fn schedule(
         &mut self,
         scheduler: &mut Scheduler,
@@ -81,7 +83,7 @@ impl OpenReloads {
         }
     }
 
-    /// Tells of those that have ended, and forgets those that nobody waits for.
+    /// Reports the reloads that have ended, and forgets those for which the copier no longer waits.
     pub fn answer(&mut self) {
         let is_over = |open: &mut OpenReload| {
             open.end.is_closed() || open.refusal.is_some() || open.reload.end().is_some()

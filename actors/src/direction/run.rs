@@ -1,4 +1,5 @@
-//! One life of a direction, from a finished recovery to its end: scheduler, pull and shards.
+//! One incarnation of a direction, from a finished recovery until it stops. Pulled changes pass through the
+//! intake, which stops at those that must be examined, and then through the scheduler to the shards.
 
 mod cascades;
 mod repeats;
@@ -46,17 +47,17 @@ use crate::sink::shard::FromShard;
 use crate::task;
 use crate::trace::direction::DirectionTrace;
 
-/// A life that had nothing to do for so long would have met what ended the one before.
+/// If an incarnation is idle for this long, the error that ended the previous one is considered fixed.
 const PROVEN_AFTER: Duration = Duration::from_secs(1);
-/// A side line begins with one shard: most only wait. One that is still at work after this gets all.
+/// A held-table queue starts with one shard, as most only wait. It gets all if it is busy for this long.
 const SHORT_AFTER: Duration = Duration::from_secs(3);
 
 /// A running direction.
 pub struct Run {
     pub(super) intake: Intake,
-    /// What the intake asks is being found out.
+    /// The change at which the intake has stopped is being examined.
     is_at_gate: bool,
-    /// A change does not fit: what is to become of its tables is being found out.
+    /// A change does not fit the target, and a task is deciding how to hold its tables.
     has_given_up: bool,
     beside: JoinSet<()>,
     transformer: Transformer,
@@ -71,33 +72,33 @@ pub struct Run {
     began: Instant,
     pull: JoinHandle<()>,
     control: PullControl,
-    /// Why the source's node does not serve, while it does not.
+    /// Why the source's node is sending nothing, if that is the case.
     trouble: Option<Trouble>,
     applied: watch::Sender<AllApplied>,
     has_told_of_repeats: bool,
-    /// None: the direction adds up no sums.
+    /// It is `None` if the direction adds up no sums.
     sum_guard: Option<repeats::SumGuard>,
     lag: Lag,
-    /// Of a direction whose source passes on what others changed.
+    /// How far the relayed changes have arrived. It is `None` if the source relays none.
     floor: Option<HeardFloor>,
     /// Bytes pulled and not applied.
     held_bytes: u64,
     behind_bytes: u64,
     epoch: Epoch,
-    /// Full names of source and target, and the server id of the target's server.
+    /// The full names of the source and the target, and the id of the target's server.
     between: (String, String, u32),
-    /// The source's server was seen to be another one than the target's.
+    /// The source's server id was seen to differ from the target's.
     has_distinct_ids: bool,
     /// See [`Ready::renews_to`](super::recovery::Ready::renews_to).
     renews_to: Option<Scn>,
-    /// What each shard committed last in this life.
+    /// The last SCN that each shard has committed in this incarnation.
     committed: BTreeMap<u16, Scn>,
     has_applied: bool,
-    /// The source has said in this life that it had nothing more.
+    /// The source has reported in this incarnation that it had nothing more.
     has_all: bool,
-    /// The target is asked about the statement that it stands at.
+    /// The statement at which the scheduler has stopped is being examined.
     is_asked: bool,
-    /// Hand out nothing more: pausing or draining.
+    /// The shards get no more work, because the direction is pausing or draining.
     holding: bool,
     metrics: DirectionMetrics,
     trace: DirectionTrace,
@@ -108,11 +109,11 @@ struct RunningShard {
     progress: ShardProgress,
 }
 
-/// Why nothing comes.
+/// Why no changes are arriving from the source.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trouble {
     pub reason: Reason,
-    /// The node answers and refuses: a person must see to it.
+    /// The node is reachable but refuses the pull, so an operator is needed.
     pub refused: bool,
 }
 
@@ -126,7 +127,7 @@ pub struct Applied {
 }
 
 impl Run {
-    /// Takes what the pull brought. Some reason: the life must end.
+    /// Processes the pulled items. If it returns a stop, the incarnation must end.
     pub fn pulled(&mut self, pulled: Vec<Pulled>, now: Micros) -> Option<Stop> {
         self.trace.pulled(&pulled);
         for one in pulled {
@@ -186,7 +187,7 @@ impl Run {
         }
     }
 
-    /// Gives the scheduler what the intake lets in. Some reason: the life must end.
+    /// Moves changes from the intake to the scheduler. If it returns a stop, the incarnation must end.
     pub fn admit(&mut self, now: Micros) -> Option<Stop> {
         while let Some(arrival) = self.intake.next(now, |scn| self.scheduler.was_applied(scn)) {
             match arrival {
@@ -215,7 +216,7 @@ impl Run {
         None
     }
 
-    /// What the intake asks, once all before it is applied. Given once.
+    /// Returns the change at which the intake has stopped, once, after everything before it is applied.
     pub fn take_gate(&mut self) -> Option<Gate> {
         let mut gate = self.intake.gate().filter(|_| !self.is_at_gate && !self.holding)?.clone();
         if !self.scheduler.idle() || self.is_unplanned.get() {
@@ -246,23 +247,23 @@ impl Run {
         self.intake.defer();
     }
 
-    /// Hands out nothing more, as a shard has stopped; false: another had already.
+    /// Hands out no more work, because a shard has stopped. Returns false if another had stopped before.
     pub fn give_up(&mut self) -> bool {
         self.hold();
         !std::mem::replace(&mut self.has_given_up, true)
     }
 
-    /// Does this until the life ends.
+    /// Runs a background task until the incarnation ends.
     pub fn beside(&mut self, work: impl Future<Output = ()> + Send + 'static) {
         task::spawn_in(&mut self.beside, work);
     }
 
-    /// The newest transaction of which anything was let in, or applied in an earlier life.
+    /// The newest transaction that was at least partly admitted, or applied in an earlier incarnation.
     pub fn reached(&self) -> Scn {
         self.intake.admitted().max(self.scheduler.applied_before())
     }
 
-    /// Where a side line is, as the other side lines need to know it.
+    /// The position of this held-table queue, as the other queues need to know it.
     pub fn progress(&self) -> LineProgress {
         let watermark = self.watermark();
         LineProgress {
@@ -273,17 +274,17 @@ impl Run {
         }
     }
 
-    /// Whether it gets on, so that it can stop where it likes.
+    /// Whether the queue is neither pausing nor at a gate, so that it can be stopped for a join or restart.
     pub fn may_regroup(&self) -> bool {
         !self.holding && self.intake.gate().is_none()
     }
 
-    /// Whether all is applied that stands before the end which an operator gave it.
+    /// Whether everything before the operator's end position is applied.
     pub fn is_at_its_end(&self) -> bool {
         self.intake.is_at_its_end() && self.scheduler.idle()
     }
 
-    /// Whether it has fewer shards than these, and has had work for a while that more could share.
+    /// Whether it has fewer than `shards` shards, and has been running for a while with work to share.
     pub fn is_short_of(&self, shards: u16) -> bool {
         let has_work = !self.scheduler.idle() && !self.scheduler.is_amid_large();
         has_work && self.shards.len() < usize::from(shards) && self.began.elapsed() > SHORT_AFTER
@@ -319,12 +320,12 @@ impl Run {
 
     fn hand_out(&mut self) {
         while let Some(some) = Some(self.scheduler.hand_out_some()).filter(|some| !some.is_empty()) {
-            // First, as no mark may claim these without the GTIDs of what they had to wait for.
+            // This comes first, so that a mark for these changes has the GTIDs of those they waited for.
             self.tell_shards();
             for assignment in some {
                 self.trace.handed(&assignment.units);
                 let shard = &self.shards[usize::from(assignment.shard.0)];
-                // A shard that is gone is seen by supervision, which ends this life.
+                // If a shard is gone, supervision notices it and ends this incarnation.
                 let _ = shard.actor.cast(ShardMessage::Work(assignment.units));
             }
         }
@@ -336,10 +337,10 @@ impl Run {
         }
     }
 
-    /// Takes a shard's report.
+    /// Processes a shard's report.
     ///
     /// # Errors
-    /// The stop that the shard reported, and the tables of the change that it is at.
+    /// The shard has stopped. The error has the stop, and the tables of the change that caused it.
     pub fn shard(&mut self, report: FromShard) -> Result<Applied, (Stop, Vec<TableName>)> {
         match report {
             FromShard::Stopped { stop, tables, .. } => Err((stop, tables)),
@@ -387,30 +388,30 @@ impl Run {
         self.trouble.as_ref()
     }
 
-    /// How far the direction had been before an operator had it begin again, until it is there.
+    /// The position that the direction had before a rewind, until it has reached it again.
     pub fn renews_to(&self) -> Option<Scn> {
         self.renews_to.filter(|to| *to > self.watermark())
     }
 
-    /// Whether it is now, for the first time, where it had been before that.
+    /// Returns true once, when the direction reaches the position that it had before a rewind.
     pub fn take_renewed(&mut self) -> bool {
         let watermark = self.watermark();
         self.renews_to.take_if(|to| *to <= watermark).is_some()
     }
 
-    /// The statement at which the scheduler goes no further, once everything before is applied. Given once.
+    /// Returns the statement at which the scheduler has stopped, once, after everything before it is applied.
     pub fn take_statement(&mut self) -> Option<Arc<Delivery>> {
         let statement = self.scheduler.stopped().filter(|_| self.scheduler.nothing_in_flight())?;
         (!std::mem::replace(&mut self.is_asked, true)).then(|| statement.clone())
     }
 
-    /// Goes on behind it.
+    /// Continues after that statement.
     pub fn pass_statement(&mut self) {
         self.is_asked = false;
         self.scheduler.skip_statement();
     }
 
-    /// What holds up changes, before the shards or with them: what stands before what gets on.
+    /// What delays changes: the throttle or a shard. A stall takes precedence over a slowdown.
     pub fn held_up(&self) -> Option<HeldUp> {
         let in_hand = self.shards.iter().filter_map(|shard| shard.progress.in_hand());
         let (_, target, _) = &self.between;
@@ -421,14 +422,14 @@ impl Run {
             .max_by_key(|held| held.stands)
     }
 
-    /// Whether it shows by now that what ended the life before is gone: something was applied, or there was nothing to
-    /// do for a moment. What broke may do so again at the next change, however long that takes to come.
+    /// Whether the cause of the last stop is evidently gone: something was applied, or the direction was idle
+    /// for a moment. After a crash it must also have caught up, as the next change may crash it again.
     pub fn is_past(&self, ended: StopKind) -> bool {
         let is_idle = self.is_drained() && self.began.elapsed() >= PROVEN_AFTER;
         self.has_applied || is_idle && (ended != StopKind::Broken || self.has_all)
     }
 
-    /// If this is a shard of this life: the changes that it died for, where they are known.
+    /// Returns `None` unless the shard is of this incarnation, and else the changes it crashed on, if known.
     pub fn died(&self, actor: ActorId) -> Option<Option<Broken>> {
         let shard = self.shards.iter().find(|shard| shard.actor.get_id() == actor)?;
         Some(shard.progress.broke_at())
@@ -438,12 +439,12 @@ impl Run {
         self.holding = true;
     }
 
-    /// Nothing is with the shards.
+    /// Whether the shards have no work in flight.
     pub fn is_drained(&self) -> bool {
         self.scheduler.nothing_in_flight()
     }
 
-    /// Whether the source's server was seen to be another one than the target's.
+    /// Whether the source's server id was seen to differ from the target's.
     pub fn has_distinct_ids(&self) -> bool {
         self.has_distinct_ids
     }
@@ -452,18 +453,18 @@ impl Run {
         self.scheduler.watermark().scn
     }
 
-    /// Time up to which the changes of all origins that the direction brings are applied.
+    /// The time up to which the changes of all origins are applied.
     pub fn passed_time(&self) -> Micros {
         let time = self.scheduler.watermark().time;
         self.floor.as_ref().map_or(time, |heard| heard.cap(time))
     }
 
-    /// Bytes pulled and not applied, and those that the source has beyond.
+    /// The bytes that are pulled but not applied, plus those that are not pulled yet.
     pub fn lag_bytes(&self) -> u64 {
         self.behind_bytes + self.held_bytes
     }
 
-    /// Of these, what is only at the source.
+    /// The bytes that are not pulled yet.
     pub fn behind_bytes(&self) -> u64 {
         self.behind_bytes
     }
@@ -472,9 +473,8 @@ impl Run {
         self.scheduler.stored_watermark(self.epoch, self.committed.values().copied().collect())
     }
 
-    /// Ends the shards and the pull. A batch under way may still commit: the next recovery shuts its
-    /// session out before it reads the marks.
-    /// Gives what its fuse has counted.
+    /// Ends the shards and the pull, and returns the mass-delete guard with its counts. A running batch may
+    /// still commit, so the next recovery fences off its session before it reads the marks.
     pub fn end(self) -> Option<Fuse> {
         self.pull.abort();
         for shard in self.shards {

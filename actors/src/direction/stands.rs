@@ -1,4 +1,5 @@
-//! What a direction shows while something keeps its changes from the target, on paused time.
+//! Tests the status that a direction shows while a fault keeps its changes from the target. They run on
+//! paused time.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -41,19 +42,19 @@ use crate::testing::transactions::{one_row, scn, truncate};
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Fault {
     None,
-    /// Each of these panics.
+    /// In this and the next four variants, the named operation panics.
     Recovering,
     Opening,
     Writing(Scn),
     Judging,
     Pacing,
-    /// Every write waits for locks in vain.
+    /// Every write ends with a lock wait timeout.
     Locked,
-    /// Every write takes so long.
+    /// Every write takes this long.
     Slow(Duration),
 }
 
-/// A target that takes every change, but for its fault.
+/// A target that accepts every change, unless its fault prevents that.
 struct Faulty {
     fault: watch::Sender<Fault>,
     epoch: AtomicU64,
@@ -178,7 +179,7 @@ impl Session for FaultySession {
     }
 }
 
-/// A direction into the target that brings so many transactions.
+/// Starts a direction that brings this many transactions to the target.
 async fn start(target: &Arc<Faulty>, transactions: u64) -> (Arc<DirectionArgs>, ActorRef<DirectionMessage>) {
     let pull = move |_: PullFrom| {
         let begins = Pulled::Begins { after: Scn::ZERO, server_id: 1 };
@@ -201,7 +202,7 @@ async fn becomes(board: &Board<DirectionStatus>, phase: Phase) {
     panic!("it is not {phase:?} after 10 s: {:?}", board.get());
 }
 
-/// It stops, and says why for half a minute without a break.
+/// Asserts that the direction stops, and shows the reason for half a minute without interruption.
 async fn stays_broken(board: &Board<DirectionStatus>, what: &str) {
     becomes(board, Phase::Stopped).await;
     for _ in 0..600 {
@@ -214,8 +215,8 @@ async fn stays_broken(board: &Board<DirectionStatus>, what: &str) {
     }
 }
 
-/// A writer that panicked was waited for in vain, and one that died was started anew every few seconds: both looked
-/// as if they ran.
+/// A writer that panicked was once waited for in vain, and one that died was restarted every few seconds.
+/// Both appeared to be running.
 #[tokio::test(start_paused = true)]
 async fn what_breaks_again_and_again_is_stopped_all_the_time_and_says_why() {
     for fault in [Fault::Recovering, Fault::Opening, Fault::Writing(scn(2)), Fault::Judging, Fault::Pacing] {
@@ -242,7 +243,8 @@ async fn what_breaks_again_and_again_is_stopped_all_the_time_and_says_why() {
     }
 }
 
-/// A second in which nothing came was taken for its end, so that it ran most of the time.
+/// One idle second was once taken for the end of the fault, so the direction was shown as running most of the
+/// time.
 #[tokio::test(start_paused = true)]
 async fn a_pull_that_breaks_late_each_time_is_stopped_until_the_source_has_nothing_more() {
     let is_mended = Arc::new(AtomicBool::new(false));
@@ -291,7 +293,7 @@ async fn a_direction_whose_actor_dies_again_and_again_is_stopped_all_the_time() 
     supervisor.stop(None);
 }
 
-/// It went on saying that it would try that change again, while a person had to see to the source.
+/// The direction once kept reporting that it would retry the change, although the source needed an operator.
 #[tokio::test(start_paused = true)]
 async fn a_refusal_of_the_source_is_not_hidden_by_the_stop_before_it() {
     let (target, is_refused) = (Faulty::new(Fault::Writing(scn(1))), Arc::new(AtomicBool::new(false)));
@@ -314,7 +316,7 @@ async fn a_refusal_of_the_source_is_not_hidden_by_the_stop_before_it() {
     channel.stop(None);
 }
 
-/// A source that fails at the same place each time is no trouble of the link.
+/// A source that fails at the same position each time must not be reported as a network problem.
 #[tokio::test(start_paused = true)]
 async fn a_large_transaction_that_a_refusal_cuts_off_has_that_as_its_reason() {
     let pull = |_: PullFrom| {
@@ -333,7 +335,7 @@ async fn a_large_transaction_that_a_refusal_cuts_off_has_that_as_its_reason() {
     channel.stop(None);
 }
 
-/// Nobody could say which of a hundred changes it was, and so nobody could skip it.
+/// The status once did not name which of a hundred changes had caused the crash, so it could not be skipped.
 #[tokio::test(start_paused = true)]
 async fn the_one_change_that_breaks_a_shard_is_found_and_can_be_skipped() {
     let target = Faulty::new(Fault::Writing(scn(30)));
@@ -355,7 +357,8 @@ async fn the_one_change_that_breaks_a_shard_is_found_and_can_be_skipped() {
     channel.stop(None);
 }
 
-/// The promoted server logs its own times. Statements stand for the changes, because this target merges no rows.
+/// The promoted server logs its own commit times. The changes are statements, because this target merges no
+/// rows.
 #[tokio::test(start_paused = true)]
 async fn a_direction_with_sums_stops_before_what_may_be_a_repeat_until_an_operator_decides() {
     let at = |epoch, n| Scn { epoch, ..scn(n) };

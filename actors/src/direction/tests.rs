@@ -1,4 +1,4 @@
-//! The life of a direction, against a target that only counts, on paused time.
+//! Tests how the direction actor recovers, pauses, resumes and rewinds, with mock targets and on paused time.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -74,10 +74,10 @@ impl Target for Unreachable {
     }
 }
 
-/// How far a direction into [`Stuck`] was once.
+/// The position that a direction into [`Stuck`] has reached before.
 const APPLIED: Scn = Scn::of_transaction(1, 1, 900);
 
-/// A target that recovers, and then never gets on with what it is given.
+/// A target that recovers, and then never finishes a write.
 #[derive(Default)]
 struct Stuck {
     recoveries: AtomicU64,
@@ -210,8 +210,8 @@ pub(super) async fn command(channel: &ActorRef<DirectionMessage>, command: Comma
     assert!(matches!(answer, Ok(CallResult::Success(Ok(())))));
 }
 
-/// The target is away, the direction stops and sets its timer; the operator resumes, which fails at
-/// once and sets another timer. Each of those once went on by itself for ever.
+/// The target is down, so the direction stops and sets its retry timer. Each resume fails at once and sets
+/// another timer. Every one of these timers once kept retrying forever.
 #[tokio::test(start_paused = true)]
 async fn resuming_a_stopped_direction_often_does_not_make_it_retry_more_often() {
     let target = Arc::new(Unreachable::default());
@@ -231,7 +231,7 @@ async fn resuming_a_stopped_direction_often_does_not_make_it_retry_more_often() 
     ended.await.expect("it stops");
 }
 
-/// A target at which the old owner's session takes its time to go.
+/// A target at which the previous owner's session is slow to end.
 #[derive(Default)]
 struct SlowTakeOver {
     begun: AtomicU64,
@@ -270,8 +270,8 @@ impl Target for SlowTakeOver {
     }
 }
 
-/// The node lost its lease while it took the direction over, and another one got it: the first went on, and shut the
-/// second out.
+/// The node lost its lease during a recovery, and another node got the direction. The first once finished its
+/// recovery, and fenced off the second.
 #[tokio::test(start_paused = true)]
 async fn a_direction_that_is_given_up_does_not_go_on_to_take_over() {
     let target = Arc::new(SlowTakeOver::default());
@@ -285,7 +285,7 @@ async fn a_direction_that_is_given_up_does_not_go_on_to_take_over() {
     assert_eq!(target.taken_over.load(Ordering::Relaxed), 0);
 }
 
-/// The node began to serve the instance with an order in force that nobody told its new actor.
+/// The node began to serve the instance while the direction was paused, and its new actor was not notified.
 #[tokio::test(start_paused = true)]
 async fn a_direction_that_the_site_paused_does_nothing_until_the_site_resumes_it() {
     let (target, paused) = (Arc::new(Unreachable::default()), watch::Sender::new(true));
@@ -303,8 +303,8 @@ async fn a_direction_that_the_site_paused_does_nothing_until_the_site_resumes_it
     ended.await.expect("it stops");
 }
 
-/// The node stopped to serve the target while the direction stood still, and lives on. Whoever watched it was told
-/// for ever that the direction is stopped.
+/// The node stopped serving the target while the direction was stopped. Its metrics once showed the direction
+/// as stopped forever.
 #[test]
 fn a_node_that_gave_a_direction_up_shows_no_state_and_no_lag_of_it() {
     let recorder = PrometheusBuilder::new().build_recorder();
@@ -330,8 +330,8 @@ fn a_node_that_gave_a_direction_up_shows_no_state_and_no_lag_of_it() {
     });
 }
 
-/// The pause held back what came, and waited for a transaction that was under way; the resume found a life that
-/// ran, and left it so: held for ever.
+/// A pause was waiting for a transaction in flight. The resume once found a running incarnation and left it
+/// alone, so that it stayed paused forever.
 #[tokio::test(start_paused = true)]
 async fn a_direction_that_is_resumed_before_the_pause_has_drained_it_begins_anew() {
     let target = Arc::new(Stuck::default());
@@ -350,7 +350,7 @@ async fn a_direction_that_is_resumed_before_the_pause_has_drained_it_begins_anew
     ended.await.expect("it stops");
 }
 
-/// The command was refused, and yet the direction's sessions had been ended for it, and what was in flight with them.
+/// A refused rewind once ended the direction's sessions anyway, together with the work in flight.
 #[tokio::test(start_paused = true)]
 async fn a_direction_is_interrupted_only_to_go_back_where_it_can() {
     let target = Arc::new(Stuck::default());
@@ -375,7 +375,7 @@ async fn a_direction_is_interrupted_only_to_go_back_where_it_can() {
     ended.await.expect("it stops");
 }
 
-/// A long line is only full where what is on its way may be more than the target needs here.
+/// A link with high latency is fully used only if more may be in transit than the target needs at the moment.
 #[tokio::test(start_paused = true)]
 async fn more_is_asked_for_once_the_source_s_node_stands_still_while_a_shard_has_nothing_to_do() {
     for stands_still in [true, false] {
@@ -397,7 +397,7 @@ async fn more_is_asked_for_once_the_source_s_node_stands_still_while_a_shard_has
     }
 }
 
-/// For half a second after it had written all again, the status said that it was still doing so.
+/// The status once reported a rewind for half a second after all changes had been applied again.
 #[tokio::test(start_paused = true)]
 async fn a_direction_that_is_where_it_was_before_does_not_say_that_it_began_again() {
     let target = Arc::new(Stuck { renews_to: Some(APPLIED), ..Stuck::default() });

@@ -1,4 +1,6 @@
-//! Finds where a reader of another site [continues](weft_core::feed::failover), from the heartbeats in this node's history.
+//! Translates a feed position from another site into the position at which its reader
+//! [continues](weft_core::feed::failover) at this one. It searches the progress reports in the heartbeats of
+//! this node's history.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +24,8 @@ use super::frames::FeedFrames;
 use super::start::header_from;
 use crate::binlog::args::ReplicatorArgs;
 
-/// Changes that are on their way have this long to arrive and be reported, before the reader is told that they have not.
+/// Changes in transit have this long to arrive and be reported, before the reader is notified that they are
+/// missing.
 const ARRIVE_WITHIN: Duration = Duration::from_secs(4);
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// After this many heartbeats in a row without reports, the search has passed the first report.
@@ -30,8 +33,8 @@ const BARE_HEARTBEATS_MAX: u32 = 600;
 const FRAMES_PER_TURN: u32 = 256;
 const COPY_AGAIN: &str = "Start again with after=copy";
 
-/// The position of this instance at which a reader continues that has read another one up to `read`, and what it is told.
-/// `routes` has one route for each set of channels that carries tables of the feed.
+/// Translates `read`, a position of another instance, into a position of this one, and returns it with the
+/// notice for the reader. `routes` has one route for each set of channels that carries tables of the feed.
 ///
 /// # Errors
 /// The position cannot be translated, or not at this node.
@@ -142,7 +145,7 @@ impl ReportHistory {
         Ok(None)
     }
 
-    /// What this instance may lack of the other one's changes up to `read`, by origin.
+    /// The other instance's changes up to `read` that this instance may lack, by origin.
     async fn unreceived(
         &mut self,
         routes: &[FailoverRoute],

@@ -1,11 +1,11 @@
-//! Runs a [feed](weft_core::feed) for one reader, on the history that this node has of its instance.
+//! Runs a [feed](weft_core::feed) for one reader, from this node's history of the feed's instance.
 //!
-//! | file | what |
+//! | Module | Contents |
 //! |---|---|
-//! | `frames` | the frames behind a position: from the event buffer, or from the database again |
-//! | `start` | where a reader begins, and whether it may go on where it says |
-//! | `failover` | where a reader of another site continues |
-//! | `reader` | gives lines as they are asked for |
+//! | `frames` | Reads the frames after a position, from the event buffer or again from the binlog. |
+//! | `start` | Finds a reader's start position, and checks that it can resume there. |
+//! | `failover` | Translates the position of a reader that comes from another site. |
+//! | `reader` | Produces the feed's lines on demand. |
 
 pub mod failover;
 mod frames;

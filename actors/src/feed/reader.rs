@@ -1,4 +1,6 @@
-//! Gives the lines of a feed as they are asked for, and holds no more than one part of them.
+//! Produces the JSON lines of a feed on demand, for an HTTP client or a sink. It interleaves the captured
+//! changes with the existing rows if the reader has asked for a copy, and never holds more than one batch of
+//! lines.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,17 +25,19 @@ use super::start;
 use crate::binlog::args::ReplicatorArgs;
 use crate::binlog::names::name_case;
 
-/// A reader is told its position at least so often.
+/// A reader gets a position line at least this often.
 const POSITION_EVERY: Duration = Duration::from_secs(1);
-/// Capture that stands for less is waited for: another node takes over, or the database is connected to again.
+/// A shorter interruption of capture is not reported, because another node may be taking over or
+/// reconnecting.
 const STANDS_MAX: Duration = Duration::from_secs(3);
-/// The other readers of the thread get a turn after so many frames.
+/// The reader yields to the other tasks of its thread after this many frames.
 const FRAMES_PER_TURN: u32 = 256;
 
-/// The rows that the instance's tables have.
+/// Reads the existing rows of the instance's tables.
 pub trait ExistingRows: Send {
-    /// The next ones of the tables that `view` has, for a reader at that position; `is_altered`: there may be other tables than the last time. All that was
-    /// captured before the call is visible in them.
+    /// Reads the next chunk of the tables in `view`, for a reader at this position. The rows include every
+    /// change that was captured before the call. `is_altered` says that the set of tables may have changed
+    /// since the last call.
     fn read<'a>(
         &'a mut self,
         view: &'a FeedView,
@@ -42,7 +46,7 @@ pub trait ExistingRows: Send {
     ) -> BoxFuture<'a, Result<ExistingChunk, FeedError>>;
 }
 
-/// Lines, and where they leave the reader.
+/// A batch of lines, and the reader's position after them.
 #[derive(Debug)]
 pub struct FeedPart {
     pub output: FeedOutput,
@@ -52,11 +56,11 @@ pub struct FeedPart {
 #[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct ReaderPlace {
     pub position: FeedPosition,
-    /// The end of the last transaction is still to come.
+    /// The last transaction is not complete yet.
     pub is_midway: bool,
-    /// The node has nothing more.
+    /// The node has no newer changes.
     pub is_current: bool,
-    /// It has what was committed by then.
+    /// The reader has everything that was committed by this time.
     pub time: Micros,
 }
 
@@ -71,16 +75,16 @@ pub struct FeedReader {
     stands_since: Option<Instant>,
     was_current: bool,
     time: Micros,
-    /// Comes behind the lines that were written before it.
+    /// An error to return after the lines that were written before it.
     failed: Option<FeedError>,
-    /// Goes into the first line.
+    /// A notice to include in the first line.
     notice: Option<FailoverNotice>,
 }
 
-/// The view for names as the instance's server compares them.
+/// Adapts the view to the way in which the instance's server compares table names.
 ///
 /// # Errors
-/// That matters, and the server cannot be asked.
+/// The server must be asked, and cannot be.
 pub async fn as_compared(args: &ReplicatorArgs, view: FeedView) -> Result<FeedView, FeedError> {
     if view.clone().comparing(NameCase::Ignored) == view {
         return Ok(view);
@@ -91,10 +95,10 @@ pub async fn as_compared(args: &ReplicatorArgs, view: FeedView) -> Result<FeedVi
 }
 
 impl FeedReader {
-    /// Its first line is the position that it begins behind.
+    /// Opens a reader. Its first line is the position after which it starts.
     ///
     /// # Errors
-    /// It cannot begin there, or not at this node.
+    /// The reader cannot start at that position, or not at this node.
     pub async fn open(
         args: Arc<ReplicatorArgs>,
         view: FeedView,
@@ -121,13 +125,14 @@ impl FeedReader {
         })
     }
 
-    /// For a sink, which sends each line by itself.
+    /// Makes the reader describe each line. A sink needs that, because it sends each line as a separate
+    /// message.
     #[must_use]
     pub fn describing(self) -> FeedReader {
         FeedReader { describes: true, ..self }
     }
 
-    /// For a reader that comes from another site.
+    /// Sets the notice for a reader that comes from another site.
     #[must_use]
     pub fn announcing(self, notice: Option<FailoverNotice>) -> FeedReader {
         FeedReader { notice, ..self }
@@ -137,11 +142,12 @@ impl FeedReader {
         self.engine.position()
     }
 
-    /// The next lines: all that are there, until they are many, or a transaction ends with `records_max` or more. There are
-    /// none where the reader has become current where it was. Not to be called again after it was given up.
+    /// Returns the available lines, until the batch is full or a transaction ends with at least `records_max`
+    /// records. The batch is empty if the reader has caught up without moving. Do not call it again after its
+    /// future was dropped.
     ///
     /// # Errors
-    /// It gets no further.
+    /// The reader cannot continue.
     pub async fn next(&mut self, records_max: u64) -> Result<FeedPart, FeedError> {
         self.failed.take().map_or(Ok(()), Err)?;
         let mut output = FeedOutput { lines: self.describes.then(Vec::new), ..FeedOutput::default() };
@@ -162,7 +168,7 @@ impl FeedReader {
         Ok(FeedPart { output, reached: ReaderPlace { position, is_midway, is_current, time } })
     }
 
-    /// Says whether the node has nothing more.
+    /// Appends lines to `out`, and returns whether the reader has caught up.
     async fn fill(&mut self, out: &mut FeedOutput, records_max: u64) -> Result<bool, FeedError> {
         let (mut now, was_copying) = (self.frames.args.clock.now(), self.position().copy.is_some());
         let began = self.position().scn;
@@ -202,7 +208,8 @@ impl FeedReader {
                     self.engine.take(frame, &self.frames.catalog)?;
                 }
                 None if !out.bytes.is_empty() || !self.was_current => {
-                    // A poll may end before a position is due, and would never get past what gives no lines.
+                    // A poll may end before a position line is due, and would then never get past frames that
+                    // produce no lines.
                     if out.bytes.is_empty() && self.position().scn != began {
                         position_line(self.position(), out);
                     }
@@ -234,7 +241,8 @@ impl FeedReader {
     }
 }
 
-/// The oldest and the newest position of a feed of these tables at this node; None: they are not captured.
+/// The oldest and the newest position of a feed of these tables at this node, or `None` if they are not
+/// captured.
 pub fn range(args: &Arc<ReplicatorArgs>, view: &FeedView) -> Option<[FeedPosition; 2]> {
     let mut frames = FeedFrames::new(args.clone(), view.tables.clone());
     let oldest = frames.oldest()?;

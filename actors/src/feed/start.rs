@@ -1,4 +1,5 @@
-//! Where a reader begins, and whether it may go on where it says.
+//! Finds the position at which a feed reader starts, and checks that a position which it presents still
+//! exists in this node's history. After a database failover, the position is found again by its GTID.
 
 use std::time::Duration;
 
@@ -16,15 +17,15 @@ use weft_core::transaction::TransactionHeader;
 use super::frames::{FeedFrames, unavailable};
 use crate::ports::FrameReader;
 
-/// So long a node may take to get where another one was.
+/// How long this node may take to reach a position that another node has handed out.
 const BEHIND_MAX: Duration = Duration::from_secs(1);
-/// So long it may take until the next heartbeat tells that a transaction will not come any more.
+/// How long it may take until the next heartbeat shows that a transaction will never arrive.
 const SEEK_MAX: Duration = Duration::from_secs(3);
 /// So many bytes of binlog before a position are searched for other GTID domains.
 const DOMAINS_WITHIN_BYTES: u64 = 16 << 20;
 const FRAMES_PER_TURN: u32 = 256;
 
-/// The position to go on behind, by the SCNs of this node.
+/// Returns the position after which the reader starts, with the SCN that it has in this node's history.
 pub(super) async fn find(frames: &mut FeedFrames, start: FeedStart) -> Result<FeedPosition, FeedError> {
     let (mut newest, until) = (frames.args.newest.subscribe(), Instant::now() + BEHIND_MAX);
     if matches!(&start, FeedStart::After(at) if at.instance != frames.args.id) {
@@ -62,19 +63,20 @@ pub(super) async fn find(frames: &mut FeedFrames, start: FeedStart) -> Result<Fe
     Ok(position)
 }
 
-/// The position behind the transaction with this SCN.
+/// The position after the transaction with this SCN.
 pub(super) fn at(frames: &FeedFrames, scn: Scn) -> Result<FeedPosition, FeedError> {
     let header = header_from(frames, scn)?.filter(|header| header.scn == scn);
     Ok(FeedPosition { gtid: header.and_then(|header| header.gtid), ..frames.at(scn) })
 }
 
-/// False: time is up. What is added to the catalog wakes nobody.
+/// Waits briefly, and returns false once `until` has passed. It polls, because new catalog entries send no
+/// notification.
 async fn is_woken(newest: &mut watch::Receiver<Scn>, until: Instant) -> bool {
     let _ = timeout_at(until.min(Instant::now() + Duration::from_millis(20)), newest.changed()).await;
     Instant::now() < until
 }
 
-/// Whether anything is to come behind what the node has.
+/// Fails if this node is not receiving new changes of the instance.
 pub(super) fn require_running(frames: &FeedFrames, at: &FeedPosition) -> Result<(), FeedError> {
     let (health, instance) = (frames.args.board.get(), &frames.args.instance);
     if health.is_at_gap() {
@@ -103,7 +105,7 @@ async fn go_on(
     oldest: Scn,
     newest: &mut watch::Receiver<Scn>,
 ) -> Result<FeedPosition, FeedError> {
-    // Within an epoch, what is older is read from the database by its place.
+    // Within the same epoch, an older position is read from the binlog by its file and offset.
     let is_older = at.scn <= oldest;
     let Some(gtid) = at.gtid.as_ref().filter(|_| !is_older || at.scn.epoch < oldest.epoch) else {
         return Ok(at);
@@ -144,7 +146,7 @@ async fn go_on(
     }
 }
 
-/// Of the transaction at this SCN, or else of the next one.
+/// The header of the transaction at this SCN, or else of the next one.
 pub(super) fn header_from(frames: &FeedFrames, scn: Scn) -> Result<Option<TransactionHeader>, FeedError> {
     let before = Scn { log_pos: scn.log_pos.saturating_sub(1), ..scn };
     if frames.args.buffer.oldest().is_none_or(|oldest| before < oldest) {

@@ -1,4 +1,5 @@
-//! Where a reader goes on, in histories that nodes have after their instance went to another server.
+//! Tests where a feed reader resumes after its instance has failed over to another server, and when it is
+//! refused.
 
 use std::sync::Arc;
 
@@ -64,7 +65,7 @@ fn append(node: &SiteNode, scn: Scn, gtid: &str) {
     node.args.newest.send_replace(scn);
 }
 
-/// It had come to 0-11-2 when server 12 was promoted, which had 0-11-4.
+/// A node that had captured up to 0-11-2 when server 12, which had 0-11-4, was promoted.
 fn node() -> SiteNode {
     let node = SiteNode::start("a", Arc::new(ModelBuffer::default()), ModelStore::default());
     node.args.buffer.begin(scn(1, 4)).expect("it is empty");
@@ -162,8 +163,8 @@ async fn a_reader_is_not_kept_at_a_node_that_gets_nothing() {
     assert_eq!(goes_on(&node, scn(2, 8), "0-11-4").await, Err(FeedErrorKind::Lost));
 }
 
-/// A poll ends when its time is up, with the last position that it was told. Heartbeats stood behind that, so the next poll was
-/// not at the end either, and none learned that capture stood.
+/// A poll ends with the last position that it received. Only heartbeats followed that position, so the next
+/// poll did not reach the end either, and none learned that capture was stopped.
 #[tokio::test(start_paused = true)]
 async fn a_reader_that_has_passed_what_gives_no_lines_is_told_its_position_before_it_waits() {
     let node = node();
@@ -190,7 +191,7 @@ async fn a_position_does_not_move_over_frames_that_lack_the_tables() {
     assert_eq!(goes_on(&node, scn(2, 8), "0-11-4").await, Err(FeedErrorKind::Elsewhere));
 }
 
-/// As one that was served from the database meanwhile, and comes to the event buffer now.
+/// The reader was served by a refill while the history was replaced, and now returns to the event buffer.
 #[tokio::test(start_paused = true)]
 async fn a_reader_gets_no_frames_of_a_history_that_took_the_place_of_its_own() {
     let node = node();

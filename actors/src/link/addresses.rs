@@ -1,4 +1,5 @@
-//! Where a source is served now.
+//! Chooses the node from which a pull reads its source. The preferred node is tried first, and the other
+//! nodes of its site after failures.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,21 +7,23 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-/// Whether another node is the best now is asked so often while a pull waits.
+/// How often a waiting pull checks whether another node is preferred now.
 const ASK_EVERY: Duration = Duration::from_millis(100);
 
-/// Peer addresses of the nodes that may serve a source, the best first: asked for at each attempt, and while a
-/// pull waits. An answer should change only when something did, as a pull turns to a new best one.
+/// The peer addresses of the nodes that may serve a source, with the preferred one first. They are requested
+/// for each attempt, and while a pull waits. The order should be stable, because a pull switches to a new
+/// first address.
 #[derive(Clone)]
 pub struct Addresses(Arc<dyn Fn() -> Vec<String> + Send + Sync>);
 
 impl Addresses {
-    /// Those that `ask` gives, which never waits; none: nobody is known to serve the source now.
+    /// Takes the addresses from `ask`, which must not block. An empty list means that no node is known to
+    /// serve the source.
     pub fn by(ask: impl Fn() -> Vec<String> + Send + Sync + 'static) -> Addresses {
         Addresses(Arc::new(ask))
     }
 
-    /// Always the same.
+    /// A list that never changes.
     pub fn fixed(addresses: Vec<String>) -> Addresses {
         Addresses::by(move || addresses.clone())
     }
@@ -29,7 +32,7 @@ impl Addresses {
         (self.0)().into_iter().next()
     }
 
-    /// Waits until another address than this is the best.
+    /// Waits until the preferred address is no longer `best`.
     pub(super) async fn best_is_not(&self, best: Option<&str>) {
         while self.best().as_deref() == best {
             sleep(ASK_EVERY).await;
@@ -43,12 +46,12 @@ impl fmt::Debug for Addresses {
     }
 }
 
-/// Whose turn it is: the best one's, and after failures the others' as well.
+/// Chooses the address for each attempt: first the preferred one, and after failures the others in turn.
 #[derive(Debug, Default)]
 pub(super) struct Turns {
     best: Option<String>,
     failures: usize,
-    /// Place in the list of the one that was chosen last.
+    /// The index of the address that was chosen last.
     tried: usize,
 }
 
@@ -63,17 +66,17 @@ impl Turns {
         Some(listed.swap_remove(self.tried))
     }
 
-    /// Whether the last one was the best, or there was none.
+    /// Whether the last attempt used the preferred address, or had none.
     pub(super) fn tried_best(&self) -> bool {
         self.tried == 0
     }
 
-    /// The address that was the best when the last one was chosen.
+    /// The address that was preferred at the last attempt.
     pub(super) fn best(&self) -> Option<&str> {
         self.best.as_deref()
     }
 
-    /// How the last one did.
+    /// Records the outcome of the last attempt.
     pub(super) fn note(&mut self, was_good: bool) {
         self.failures = if was_good { 0 } else { self.failures + 1 };
     }

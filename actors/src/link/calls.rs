@@ -1,7 +1,7 @@
-//! Calls between nodes of a site: questions with one answer each, over connections that are kept.
+//! Request-reply calls between nodes, over pooled connections.
 //!
-//! A connection carries one call at a time; while it is busy, another call opens the next one, so that a
-//! slow answer holds nobody up.
+//! A connection carries one call at a time. A concurrent call opens another connection, so that a slow reply
+//! delays no other call.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,14 +20,14 @@ use super::stream::{LinkError, MessageReader, MessageWriter, hear};
 use crate::pace::DEAD_AFTER;
 use crate::ports::{Answers, CallError, Calls, PeerError, PeerStream, Peers};
 
-/// The longest that a call takes, connecting included.
+/// The timeout of a call, including the time to connect.
 const CALL_MAX: Duration = Duration::from_secs(5);
 const PATIENT_CALL_MAX: Duration = Duration::from_secs(60);
-/// A connection is not used again after this; the other side closes it after [`DEAD_AFTER`].
+/// An idle connection is not reused after this time. The other side closes it after [`DEAD_AFTER`].
 const IDLE_MAX: Duration = Duration::from_secs(5);
-/// Idle connections kept to one node.
+/// The most idle connections that are kept to one node.
 const KEPT_MAX: usize = 4;
-/// What a message takes beside the question in it.
+/// The space that a message needs besides its request.
 const ENVELOPE_BYTES: u32 = 64;
 
 /// Answers the calls of one connection until it ends.
@@ -43,7 +43,7 @@ where
     reader.set_max(CALL_BYTES_MAX + ENVELOPE_BYTES);
     loop {
         let heard = match hear(reader).await {
-            // The other side keeps what it does not need, and forgets it.
+            // This is the normal end of an idle connection in the client's pool.
             Err(LinkError::Silent(_)) => return Ok(()),
             heard => heard?,
         };
@@ -56,7 +56,7 @@ where
                 );
                 return Err(LinkError::CannotServe(StopCode::InternalError.because(cause)));
             }
-            // Each MiB gets a second more: the line between two sites may be thin.
+            // Each MiB gets another second, because the link between two sites may be slow.
             let patience = DEAD_AFTER + Duration::from_secs(answer.len() as u64 >> 20);
             timeout(patience, writer.send(&FromServer::Answer(answer)))
                 .await
@@ -65,11 +65,11 @@ where
     }
 }
 
-/// Calls other nodes. One serves a whole node.
+/// The client for calls to other nodes. A node needs only one.
 pub struct PeerCalls {
     peers: Arc<dyn Peers>,
     own: Own,
-    /// Idle connections by address, the one used last at the end.
+    /// The idle connections by address, with the most recently used one last.
     kept: Mutex<HashMap<String, Vec<IdleStream>>>,
 }
 
@@ -113,7 +113,8 @@ impl PeerCalls {
                 self.keep(&to.peer, stream);
                 return Ok(answer);
             }
-            // The node was restarted, most likely: then the others are broken too. What it heard before, nobody knows.
+            // The node has probably restarted, so the other pooled connections are broken too. It may have
+            // received the request.
             unreached = CallError::Unanswered;
             self.kept().remove(&to.peer);
         }
@@ -172,7 +173,8 @@ async fn ask(stream: &mut dyn PeerStream, to: &Member, question: Vec<u8>) -> Res
             FromServer::Refused { reason, .. } => {
                 return Err(PeerError::Refused(Reason::from_tagged(&reason, StopCode::Other).text));
             }
-            // The first answer on a new connection. What another node says must not count for this one.
+            // The welcome precedes the first reply on a new connection. A reply from the wrong node must not
+            // be accepted.
             FromServer::Welcome { node, .. } if node != to.name => {
                 return Err(PeerError::Refused(format!(
                     "the node at {} is {node}, not {}; check the peer address in the configuration",

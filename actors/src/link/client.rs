@@ -1,4 +1,5 @@
-//! The connecting side of one connection.
+//! The client side of a connection to another node. It sends the hello, and then exchanges messages over any
+//! byte stream.
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -15,15 +16,15 @@ use crate::ports::{PeerError, PeerStream};
 pub struct Connection<S> {
     reader: MessageReader<ReadHalf<S>>,
     writer: MessageWriter<WriteHalf<S>>,
-    /// What comes behind the welcome is compressed.
+    /// Everything after the welcome is compressed.
     packed: bool,
 }
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Connection<S> {
-    /// Says hello. The answer is the first message received.
+    /// Sends the hello. The server's reply is the first message received.
     ///
     /// # Errors
-    /// The stream failed, or took none of it for [`DEAD_AFTER`].
+    /// The stream failed, or the hello could not be written within [`DEAD_AFTER`].
     pub async fn open(stream: S, hello: &Hello) -> Result<Connection<S>, PeerError> {
         let (read, write) = tokio::io::split(stream);
         let mut writer = MessageWriter::new(write);

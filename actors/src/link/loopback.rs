@@ -1,5 +1,5 @@
-//! The way from a node to itself: two instances of one site may have a channel with each other, and one node may
-//! serve both.
+//! Connects a node to itself through an in-memory pipe. Two instances of one site may have a channel between
+//! them, and the same node may serve both.
 
 use std::sync::{Arc, OnceLock};
 
@@ -12,7 +12,7 @@ use super::server::LinkServer;
 use crate::ports::{PeerError, PeerStream, Peers};
 use crate::task;
 
-/// What a connection holds before its reader takes it.
+/// The capacity of the pipe.
 const PIPE_BYTES: usize = 256 << 10;
 
 /// Calls the node itself without a socket, and all others by `outward`.
@@ -23,12 +23,12 @@ pub struct LoopbackPeers {
 }
 
 impl LoopbackPeers {
-    /// `own_address` is where others call this node.
+    /// `own_address` is this node's peer address.
     pub fn new(own_address: String, outward: Arc<dyn Peers>) -> Arc<LoopbackPeers> {
         Arc::new(LoopbackPeers { own_address, server: OnceLock::new(), outward })
     }
 
-    /// From now on the node can call itself, until its process ends. Said once.
+    /// Sets the server that handles the node's connections to itself. Call it only once.
     pub fn serve(&self, server: LinkServer) {
         let is_first = self.server.set(server).is_ok();
         debug_assert!(is_first, "a node has one server");
@@ -44,12 +44,12 @@ impl Peers for LoopbackPeers {
         let Some(server) = self.server.get().filter(|_| address == self.own_address) else {
             return self.outward.connect(address, hello);
         };
-        // Whoever else came with this node's name would be a second node of that name.
+        // The name is changed, because the server refuses a peer that has its own name.
         let hello = Hello { node: format!("{} itself", hello.node), ..hello };
         let (near, far) = tokio::io::duplex(PIPE_BYTES);
         let server = server.clone();
         async move {
-            // Ends with the stream.
+            // The task ends when the stream is closed.
             task::spawn(async move { server.serve(far).await });
             Ok(Box::new(Connection::open(near, &hello).await?) as Box<dyn PeerStream>)
         }

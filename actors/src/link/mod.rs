@@ -1,10 +1,11 @@
-//! The peer link at work: one side serves pulls and status from what it has, the other keeps a pull
-//! going for ever. Generic over byte streams, so that tests need no sockets.
+//! The protocol between nodes, on both sides. A direction pulls changes from the source's node, a follower
+//! copies the serving node's history, and nodes send each other requests. The code is generic over byte
+//! streams, so that tests need no sockets.
 //!
-//! A connection serves one purpose. The client speaks first (preamble, hello, then credit, at least
-//! every [`KEEPALIVE`]); the server answers and sends frames under credit, and progress at least
-//! every [`PROGRESS_EVERY`]. A side that hears nothing for [`DEAD_AFTER`] closes; a pull, which another node may
-//! serve, earlier.
+//! A connection has one purpose. The client first sends a preamble and a hello, and then sends credit at
+//! least every [`KEEPALIVE`]. The server replies with a welcome, sends frames as far as the credit allows,
+//! and reports progress at least every [`PROGRESS_EVERY`]. Either side closes after [`DEAD_AFTER`] of
+//! silence. A pull gives up earlier, because another node may be able to serve it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,32 +42,33 @@ pub mod stream;
 mod tests;
 mod vouch;
 
-/// A pull gives a source's node up that was silent for so long: six times [`PROGRESS_EVERY`], so that a busy
-/// machine is not taken for a dead one.
+/// A pull gives up a source's node that has been silent for this long. It is six times [`PROGRESS_EVERY`], so
+/// that a busy machine is not taken for a dead one.
 pub const SOURCE_SILENT_MAX: Duration = Duration::from_secs(3);
 
 /// The sources that this node can serve.
 pub trait Sources: Send + Sync {
-    /// False while the node is still opening what it has: to be asked again at once.
+    /// It is false while the node is still opening its data. The client should then reconnect at once.
     fn are_open(&self) -> bool {
         true
     }
 
-    /// Why the source must not be read so, in one line; None: it may.
+    /// Returns why this pull must be refused, or `None` if it is allowed.
     fn objection(&self, _pull: &Pull) -> Option<String> {
         None
     }
 
-    /// The source with this full name (`site.instance`); None: not here.
+    /// The source with this full name (`site.instance`), or `None` if this node does not have it.
     fn source(&self, full_name: &str) -> Option<Arc<SourceHandle>>;
 
-    /// The same for followers; None: this node has nothing of it that it could capture.
+    /// The same source for followers, or `None` if this node cannot capture it.
     fn master(&self, _full_name: &str) -> Option<Arc<MasterHandle>> {
         None
     }
 }
 
-/// All that serving followers needs. They are served while a replicator runs with these arguments.
+/// What the server needs to serve followers. They are served only while a replicator runs with these
+/// arguments.
 #[derive(Clone)]
 pub struct MasterHandle {
     pub args: Arc<ReplicatorArgs>,
@@ -75,33 +77,33 @@ pub struct MasterHandle {
     pub inbound: Vec<String>,
 }
 
-/// All that serving a pull needs of a source's replicator.
+/// What the server needs from a source's capture to serve a pull.
 #[derive(Clone)]
 pub struct SourceHandle {
     pub buffer: Arc<dyn EventBuffer>,
-    /// Raised after each append to `buffer`; closed when the replicator is gone, which ends the pulls.
+    /// Advances after each append to `buffer`. It closes when the replicator is gone, which ends the pulls.
     pub newest: watch::Receiver<Scn>,
     pub starts: Arc<dyn StartPositions>,
     pub refill: Arc<dyn Refill>,
-    /// Says which changes were replaced by later ones.
+    /// Tells which changes were superseded by later ones.
     pub ledger: Arc<SharedLedger>,
     pub trace: SourceTrace,
-    /// When a pull last sent [`BACKLOG_BYTES`] without coming to the buffer's end.
+    /// When a pull last sent [`BACKLOG_BYTES`] without reaching the end of the buffer.
     pub backlog_sent: Board<Micros>,
 }
 
-/// A channel with so much still to do is catching up.
+/// A channel with a backlog of this size counts as catching up.
 pub const BACKLOG_BYTES: u64 = 256 << 10;
 
-/// Where channels begin that have no position of their own yet.
+/// What a pull asks about its source besides the frames: where its channel starts, and the state of capture.
 pub trait StartPositions: Send + Sync {
-    /// Position after which the channel begins (exclusive): stored when it was first asked for.
+    /// The position after which the channel starts (exclusive). It is stored the first time it is requested.
     fn channel_start<'a>(&'a self, channel: &'a str) -> BoxFuture<'a, Result<Scn, SourceError>>;
 
-    /// A reader has had everything up to here (inclusive).
+    /// Records that a reader has received everything up to this SCN (inclusive).
     fn note_reader(&self, _place: Scn) {}
 
-    /// The filter of a reader for names as the source's server has them.
+    /// Adapts a reader's filter to the way in which the source's server compares table names.
     fn filter(&self, filter: RowFilter) -> BoxFuture<'_, Result<RowFilter, SourceError>> {
         Box::pin(std::future::ready(Ok(filter)))
     }
@@ -113,23 +115,23 @@ pub trait StartPositions: Send + Sync {
         ))))
     }
 
-    /// Server id of the source's server now; 0: not known yet.
+    /// The id of the source's current server, or 0 if it is not known yet.
     fn server_id(&self) -> u32;
 
-    /// Time of their origins up to which the source's instance has applied all changes that it passes on
-    /// to this target by this channel; None: it passes nothing on.
+    /// The origin time up to which the source has applied all changes that it relays to this target in this
+    /// channel. It is `None` if the source relays nothing.
     fn passed_on(&self, _channel: &str, _target: InstanceId) -> Option<Micros> {
         None
     }
 
-    /// The node copies the source's history from another node and does not capture it: it may be behind its
-    /// readers, does not read the source, and cannot say how far what the source passes on has come.
+    /// Whether this node is a follower. A follower may lag behind its readers, does not read the source's
+    /// binlog, and does not know how far the relayed changes have come.
     fn follows(&self) -> bool {
         false
     }
 
-    /// Why the source's capture stands still until a person sees to it; None: it runs, or tries again
-    /// what may come right by itself.
+    /// Why the source's capture is stopped and needs an operator. It is `None` while capture runs, or retries
+    /// a temporary error.
     fn standstill(&self) -> Option<Reason> {
         None
     }

@@ -1,5 +1,5 @@
-//! The direction's side of a pull: a task that keeps it going for ever, whatever happens to the
-//! connection, and hands over what arrives, in order and without repeats.
+//! The client side of a pull, through which a direction receives its source's changes. A task reconnects
+//! whenever the connection ends, and delivers the changes in order and without repeats.
 
 mod session;
 
@@ -27,10 +27,10 @@ use crate::pulled::Pulled;
 use crate::task;
 use session::{EndKind, Ended, PullSession};
 
-/// Messages that may wait for the consumer; their bytes are bounded by the window.
+/// The most items that may wait for the consumer. The window limits their bytes.
 pub const PULLED_MAX: usize = 1024;
 
-/// A call is given so long before it is dropped for a node that serves the source better.
+/// A connection attempt gets at least this long, before it is abandoned for a newly preferred node.
 const DIAL_MIN: Duration = Duration::from_secs(1);
 
 /// What to pull, and how.
@@ -39,13 +39,13 @@ pub struct PullerConfig {
     /// The nodes that may serve the source.
     pub addresses: Addresses,
     pub cluster: String,
-    /// This node.
+    /// The name of this node.
     pub node: String,
     /// Full name of the source instance.
     pub source: String,
     pub channel: String,
     pub filter: RowFilter,
-    /// Everything after this (exclusive); None: from where the source's node says.
+    /// The pull starts after this SCN (exclusive). With `None`, it starts at the channel's stored start.
     pub after: Option<Scn>,
     /// See [`Pull::renews_to`].
     pub renews_to: Option<Scn>,
@@ -54,7 +54,7 @@ pub struct PullerConfig {
     pub receipts: Option<Receipts>,
     /// Most bytes of frames that the consumer may hold; one frame may exceed it.
     pub window_bytes: u64,
-    /// Whether the source's node is to compress what it sends: it is at another site.
+    /// Whether the source's node should compress what it sends, because it is at another site.
     pub packed: bool,
 }
 
@@ -71,7 +71,7 @@ struct ControlInner {
     more: Notify,
 }
 
-/// What the consumer asked of the window.
+/// The consumer's pending requests to change the window.
 struct Asked {
     returned_bytes: u64,
     widen: bool,
@@ -84,19 +84,20 @@ impl PullControl {
         self.inner.more.notify_one();
     }
 
-    /// The consumer has less than it could use, because the source's node may not send more.
+    /// Requests a larger window, because the consumer is short of work while the source's node waits for
+    /// credit.
     pub fn widen(&self) {
         self.inner.widen.store(true, Ordering::Relaxed);
         self.inner.more.notify_one();
     }
 
-    /// Whether more was asked for and not given yet.
+    /// Whether a request for a larger window is pending.
     #[cfg(test)]
     pub(crate) fn is_to_widen(&self) -> bool {
         self.inner.widen.load(Ordering::Relaxed)
     }
 
-    /// Waits until something is asked and takes all of it; may be dropped at any point without losing any.
+    /// Waits for requests, and takes all that are pending. Cancel-safe.
     async fn asked(&self) -> Asked {
         loop {
             let returned_bytes = self.inner.returned.swap(0, Ordering::Relaxed);
@@ -119,7 +120,7 @@ pub struct PullHandle {
 
 #[cfg(test)]
 impl PullHandle {
-    /// Hands these over, and then nothing more.
+    /// A pull that delivers these items, and then nothing more.
     pub(crate) fn of(all: Vec<Pulled>) -> PullHandle {
         let (output, pulled) = mpsc::channel(PULLED_MAX);
         let task = task::spawn(async move {
@@ -138,7 +139,7 @@ impl Drop for PullHandle {
     }
 }
 
-/// Starts a pull that goes on until the handle is dropped. Within a tokio runtime.
+/// Starts a pull that runs until the handle is dropped. It must be called within a tokio runtime.
 pub fn spawn(peers: Arc<dyn Peers>, config: PullerConfig) -> PullHandle {
     let (output, pulled) = mpsc::channel(PULLED_MAX);
     let control = PullControl::default();
@@ -167,14 +168,14 @@ struct Puller {
     window: Window,
     output: mpsc::Sender<Pulled>,
     control: PullControl,
-    /// What the consumer was told last, while frames do not come.
+    /// The last failure that was reported to the consumer, until frames arrive again.
     trouble: Option<Ended>,
     /// The server id in the last `Begins` that was handed over.
     begun: Option<u32>,
 }
 
 impl Puller {
-    /// Does to the window what the consumer asked.
+    /// Applies the consumer's requests to the window.
     fn fit_window(&mut self, asked: &Asked) {
         self.window.give_back(asked.returned_bytes);
         if asked.widen {
@@ -183,7 +184,7 @@ impl Puller {
     }
 
     async fn run(mut self) {
-        // The only other way out is that nobody listens.
+        // Except for a panic, the loop ends only when the consumer is gone.
         if let Err(panicked) = caught(self.pull_for_ever()).await {
             let reason = Reason::internal("fetching changes from the source", panicked);
             let _ = self.tell(Pulled::Refused { reason, retry: false }).await;
@@ -195,7 +196,7 @@ impl Puller {
         let (mut turns, mut best_refuses) = (Turns::default(), false);
         let connected = metrics::LINK_CONNECTED
             .gauge(&[("channel", &self.config.channel), ("source", &self.config.source)]);
-        // A counter that is there only once it counted hides its first step.
+        // The counters are exported at zero, or Prometheus would miss their first increment.
         EndKind::COUNTED.into_iter().for_each(|kind| self.reconnects(kind).increment(0));
         loop {
             connected.set(0.0);
@@ -209,10 +210,11 @@ impl Puller {
             if is_proven {
                 backoff.reset();
             }
-            // The node that captures the source knows why nothing comes. Others only send the pull on, or are down.
+            // Only the serving node knows the real cause, so the errors of other nodes must not hide its
+            // refusal.
             best_refuses = if turns.tried_best() { ended.is_refusal() } else { best_refuses && !is_proven };
             let is_news = turns.tried_best() || !best_refuses;
-            // One that fell silent may be gone: another may serve at once.
+            // A node that fell silent may be dead, so another one is tried next.
             turns.note(is_proven && ended.kind != EndKind::Silent);
             if self.settle(ended, is_news).await.is_err() {
                 return ConsumerGone;
@@ -253,7 +255,7 @@ impl Puller {
                 packed: self.config.packed,
             }),
         };
-        // A host that is gone leaves the call without an answer. One second is enough for one that is there.
+        // A dead host never replies to the connection attempt. One second is enough for a live one.
         let outdated = async {
             tokio::time::sleep(DIAL_MIN).await;
             addresses.best_is_not(turns.best()).await;
@@ -283,14 +285,14 @@ impl Puller {
         ])
     }
 
-    /// Takes note of a connection's end and tells the consumer; of its reason only if that `is_news`.
+    /// Counts the end of a connection and notifies the consumer. The reason is reported only if it `is_news`.
     async fn settle(&mut self, ended: Ended, is_news: bool) -> Result<(), ConsumerGone> {
         self.reconnects(ended.kind).increment(1);
         if is_news && self.trouble.as_ref() != Some(&ended) {
             let PullerConfig { channel, source, .. } = &self.config;
             let (reason, code) = (&ended.reason, ended.reason.code.as_str());
             match ended.kind {
-                // As at every first start, until the source's node is ready.
+                // This is normal at a first start, until the source's node is ready.
                 EndKind::NotNow => {
                     tracing::info!(%channel, %source, code, %reason, "waiting for the source's node");
                 }
@@ -301,7 +303,7 @@ impl Puller {
             self.trouble = Some(ended.clone());
             self.tell(ended.into_pulled()).await?;
         }
-        // Last: a direction ends at this, and hears no more.
+        // This comes last, because a direction ends its incarnation at this item and reads no further.
         if let Some(after) = self.incoming.disconnected() {
             self.tell(Pulled::Restarted { after }).await?;
         }

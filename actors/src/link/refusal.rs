@@ -1,11 +1,11 @@
-//! Why a node cannot serve a pull from its own event buffer.
+//! Builds the errors that a client receives when this node cannot serve its pull from the event buffer.
 
 use weft_core::stop::StopCode;
 
 use super::stream::LinkError;
 use crate::ports::BufferError;
 
-/// What becomes of a reader that a follower cannot serve.
+/// The sentence that tells a client what happens when a follower cannot serve it.
 pub(super) const ASK_ANOTHER: &str = "Another node of the source's site takes over";
 
 pub(super) fn not_here(why: &str) -> LinkError {

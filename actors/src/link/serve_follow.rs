@@ -1,5 +1,6 @@
-//! Serves one follower: what the event buffer holds, byte for byte, and beside it all else that makes a
-//! capture, each thing before the first frame that needs it.
+//! Serves one follower. It sends the event buffer's frames byte for byte. The catalog entries, stamps and
+//! other state of capture are each sent before the first frame that needs them. A follower with a different
+//! history first gets a complete copy of the ledger.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -33,13 +34,13 @@ use crate::binlog::replace::STAMPS_MAX;
 use crate::pace::PROGRESS_EVERY;
 use crate::ports::FrameRef;
 
-/// The other tasks of the thread get a turn after so many frames.
+/// The task yields to the other tasks of its thread after this many frames.
 const FRAMES_PER_TURN: u32 = 128;
-/// Catalog entries in a message.
+/// The most catalog entries in one message.
 const ENTRIES_MAX: usize = 64;
 /// How far the clock of a node that wrote heartbeats before may have been ahead of this one's.
 const CLOCKS_APART_US: u64 = 10_000_000;
-/// The wait for a moment between two transactions.
+/// The pause between attempts to copy the ledger between two transactions.
 const BETWEEN: Duration = Duration::from_millis(2);
 
 /// Serves the follower until the connection ends.
@@ -83,23 +84,23 @@ struct FollowServer<'a, W> {
     credit: &'a Credit,
     writer: &'a mut MessageWriter<W>,
     newest: watch::Receiver<Scn>,
-    /// When the follower came, by the clock that heartbeats are written with.
+    /// When the follower connected, by the clock with which heartbeats are written.
     asked_at: Micros,
-    /// Everything up to here was sent, whole transactions only.
+    /// All complete transactions up to this SCN were sent.
     sent: Scn,
     /// Catalog entries below this id were sent.
     entries: u32,
     numbering: Numbering,
-    /// The last raised stamp that was sent, and up to where all were.
+    /// The SCN of the last raised stamp that was sent, and the SCN up to which all were sent.
     stamped: Scn,
     stamps_known: Scn,
     /// Epoch and number of the binlog file that the last frame came from.
     file: (u32, u32),
-    /// As they were sent last.
+    /// The list of binlog files that was sent last.
     files: LogFiles,
-    /// How far capture was by GTID when it was ahead of `sent`: to be told there.
+    /// A capture position that is ahead of `sent`. Its GTIDs are reported when `sent` reaches it.
     aim: Option<Reached>,
-    /// As they were sent last.
+    /// The watermarks that were sent last.
     watermarks: HashMap<String, StoredWatermark>,
     standing_due: Instant,
 }
@@ -122,7 +123,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
                     break;
                 }
             }
-            // The sender lives in the arguments of this very source.
+            // The channel cannot close, because this source's own arguments hold its sender.
             let _ = timeout(PROGRESS_EVERY, self.newest.changed()).await;
         }
         self.follow().await
@@ -140,7 +141,8 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
         relation(held, buffer.newest(), is_current, |at| buffer.digest(at), catalog)
     }
 
-    /// Not for a capture that stands still: the follower's readers would wait with it, and hear no reason.
+    /// Tells the follower to wait. If capture is stopped it is refused instead, or its readers would wait
+    /// without a reason.
     async fn keep_waiting(&mut self) -> Result<(), LinkError> {
         match self.master.args.board.get().standstill {
             Some(reason) => Err(LinkError::CannotServe(reason)),
@@ -148,7 +150,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
         }
     }
 
-    /// Another node may capture the instance by now, or this one may have been set back.
+    /// Fails if another node now captures the instance, or if this node's history was replaced.
     fn check_master(&mut self) -> Result<(), LinkError> {
         let args = &self.master.args;
         if !self.numbering.holds(&*args.buffer) {
@@ -167,7 +169,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
         self.writer.send(&FromServer::ToFollower(Box::new(message))).await
     }
 
-    /// Sends the ledger as it is after some transaction, and what else a history needs that begins there.
+    /// Sends an image of the ledger, and everything else that a history needs to start at that transaction.
     async fn first_copy(&mut self) -> Result<(), LinkError> {
         let (image, reached) = self.image().await?;
         let (after, buffer) = (reached.scn, self.master.args.buffer.clone());
@@ -191,7 +193,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
         Ok(())
     }
 
-    /// An image of the ledger between two transactions, and how far capture was then.
+    /// Returns an image of the ledger between two transactions, and the capture position at that moment.
     async fn image(&mut self) -> Result<(Checkpoint, Reached), LinkError> {
         let args = self.master.args.clone();
         loop {
@@ -205,7 +207,8 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
             if let Some(image) = image.filter(|_| newest.is_some() && reached.scn > Scn::ZERO) {
                 let covered = reached.cover(&image, args.buffer.as_ref());
                 covered.map_err(cannot_read)?;
-                // Else frames came meanwhile, and nobody knows whether the image has them.
+                // Otherwise frames were appended meanwhile, and it is unknown whether the image includes
+                // them.
                 if Some(reached.scn) == newest {
                     return Ok((image, reached));
                 }
@@ -248,7 +251,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
 
     async fn send_frame(&mut self, frame: FrameRef) -> Result<(), LinkError> {
         let prefix = frame::peek(&frame).map_err(cannot_read)?;
-        // A reader that begins behind a large transaction may still see its later parts.
+        // A reader that starts after a large transaction may still see its later parts.
         if prefix.scn.transaction() <= self.sent {
             return Ok(());
         }
@@ -269,7 +272,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
         let buffer = &self.master.args.buffer;
         loop {
             let ahead = (self.entries..).map_while(|id| buffer.catalog_entry(CatalogId(id)));
-            // Those behind come from a transaction that the follower may have to capture itself.
+            // Later entries come from a transaction that the follower may have to capture itself.
             let needed = ahead.take_while(|entry| entry.began <= scn).take(ENTRIES_MAX);
             let entries: Vec<CatalogEntry> = needed.map(|entry| (*entry).clone()).collect();
             if entries.is_empty() {
@@ -283,7 +286,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
             self.send_files().await?;
         }
         if scn > self.stamps_known {
-            // Stamps are there before their frames are.
+            // A stamp is stored before its frame is appended.
             let known = self.master.args.buffer.newest().unwrap_or(scn);
             self.send_stamps().await?;
             self.stamps_known = known;
@@ -323,8 +326,8 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
         Ok(())
     }
 
-    /// Says how far everything is. The GTIDs that capture has reached belong to one SCN: where that is not
-    /// sent yet, they are told when it is.
+    /// Reports the position, the watermarks and the state of capture. Capture's GTIDs belong to one SCN, so
+    /// they are reported only once that SCN has been sent.
     async fn stand(&mut self) -> Result<(), LinkError> {
         let args = self.master.args.clone();
         let reached =

@@ -1,4 +1,5 @@
-//! The serving side: one connection from its first byte to its end.
+//! The server side of a connection from another node. It checks the handshake, and then serves a pull, a
+//! follower, calls or status requests. If it ends with an error, it tells the client why.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,9 +20,9 @@ use crate::metrics;
 use crate::pace::DEAD_AFTER;
 use crate::ports::{Answers, Clock};
 
-/// Longest hello: filters may name many tables.
+/// The size limit of a hello. Its filters may name many tables.
 const HELLO_BYTES_MAX: u32 = 4 << 20;
-/// Longest message after it.
+/// The size limit of the client's later messages.
 const CLIENT_MESSAGE_BYTES_MAX: u32 = 64 << 10;
 /// How long a refused peer may take to read why.
 const REFUSAL_READ_MAX: Duration = Duration::from_secs(2);
@@ -34,7 +35,7 @@ pub struct LinkServer {
     pub clock: Arc<dyn Clock>,
     /// The node's own part of `/v1/status`, as JSON.
     pub status: Arc<dyn Fn() -> String + Send + Sync>,
-    /// Who answers the calls of the site's other nodes; None: nobody does.
+    /// Handles the calls of other nodes. With `None`, calls are refused.
     pub answers: Option<Arc<dyn Answers>>,
 }
 
@@ -42,8 +43,8 @@ impl LinkServer {
     /// Serves one connection until it ends. To stop it early, drop the future.
     ///
     /// # Errors
-    /// Why it ended; [`LinkError::Closed`] is the ordinary end. A peer that can still hear it has
-    /// been told.
+    /// Why the connection ended. [`LinkError::Closed`] is the normal end. The peer has been notified if that
+    /// was possible.
     pub async fn serve<S>(&self, stream: S) -> Result<(), LinkError>
     where
         S: AsyncRead + AsyncWrite + Send + Unpin,
@@ -51,7 +52,7 @@ impl LinkServer {
         let (read, write) = tokio::io::split(stream);
         let mut reader = MessageReader::new(read, HELLO_BYTES_MAX);
         let mut writer = MessageWriter::new(write);
-        // Who only lost the connection would take it for a trouble of the network.
+        // A panic is reported to the client, which would otherwise take it for a network problem.
         let outcome = caught(self.converse(&mut reader, &mut writer)).await.unwrap_or_else(|panicked| {
             let node = &self.own.node;
             Err(LinkError::CannotServe(Reason::internal(
@@ -82,7 +83,7 @@ impl LinkServer {
         writer.send(&FromServer::Welcome { protocol: hello.protocol, node: self.own.node.clone() }).await?;
         let asks_for_source = matches!(hello.purpose, Purpose::Pull(_) | Purpose::Follow(_));
         if asks_for_source && !self.sources.are_open() {
-            // No trouble, and soon over: who asks is not to be told that there is no such source.
+            // This passes quickly. Closing makes the client retry, instead of reporting a missing source.
             return Err(LinkError::Closed);
         }
         match hello.purpose {
@@ -97,7 +98,7 @@ impl LinkServer {
                 serve_calls(self.answers.as_deref().ok_or_else(none)?, reader, writer).await
             }
             Purpose::Pull(pull) => {
-                // From here on, refusals included: the client has heard the welcome.
+                // The client has received the welcome, so compression starts here, and also covers refusals.
                 let labels = [("channel", pull.channel.as_str())];
                 let before = metrics::LINK_BYTES_UNPACKED.counter(&labels);
                 writer.set_line(pull.packed, before, metrics::LINK_BYTES_PACKED.counter(&labels));
@@ -165,7 +166,7 @@ pub async fn refuse<R, W>(
     W: AsyncWrite + Unpin,
 {
     // The stream is drained, or the kernel would answer unread bytes with a reset that overtakes the reason.
-    // Who hung up meanwhile needs no reason.
+    // Errors are ignored, because the peer may have disconnected.
     let _ = timeout(REFUSAL_READ_MAX, async {
         writer.queue(&FromServer::Refused { reason, retry }).await?;
         writer.finish().await?;
@@ -175,11 +176,11 @@ pub async fn refuse<R, W>(
     .await;
 }
 
-/// The line for the peer and whether the cause may pass; None where nobody listens any more.
+/// Returns the text for the peer and whether it should retry, or `None` if the connection is gone.
 fn worth_telling(cause: &LinkError) -> Option<(String, bool)> {
     let (reason, retry) = match cause {
         LinkError::Closed | LinkError::Io(_) => return None,
-        // A caller that is not welcome may be anybody, and gets plain text.
+        // A caller that fails the handshake may be anybody, so it gets plain text without a stop code.
         LinkError::Refused(_) | LinkError::Codec(_) => return Some((cause.to_string(), false)),
         LinkError::Silent(_) => return Some((cause.to_string(), true)),
         LinkError::CannotServe(reason) => (reason, true),

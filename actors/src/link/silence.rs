@@ -1,18 +1,18 @@
-//! How long a peer has been silent.
+//! Measures how long a peer has sent nothing, so that a pull can give up a dead node.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How often the silence is looked at.
+/// How often the silence is measured.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// How long nothing came, in time that this process was there to hear it: one that stood still itself, or whose
-/// consumer took its time, finds what came meanwhile first.
+/// Counts only the time during which this process was reading. If the process was suspended or its consumer
+/// was slow, it first gets a chance to read what arrived meanwhile.
 pub(super) struct Silence {
     looked_at: Instant,
     look_due: Instant,
-    /// Bytes received until then; those of a long message on a slow line show that it comes.
+    /// The bytes received until the last check. They also grow during a long message on a slow link.
     heard: u64,
     lasted: Duration,
 }
@@ -28,12 +28,12 @@ impl Silence {
         self.look_due
     }
 
-    /// Something was heard.
+    /// Records that a message was received.
     pub(super) fn end(&mut self) {
         self.lasted = Duration::ZERO;
     }
 
-    /// How long it has lasted, with so many bytes received in all.
+    /// Returns how long the silence has lasted, given the total number of bytes received.
     pub(super) fn look(&mut self, bytes_received: u64) -> Duration {
         let passed = self.looked_at.elapsed().min(LOOK_EVERY);
         let is_silent = bytes_received == self.heard;

@@ -1,4 +1,5 @@
-//! Messages over any byte stream.
+//! Reads and writes the messages of the peer protocol on any byte stream, with buffering and optional
+//! compression.
 
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -16,10 +17,10 @@ use weft_core::stop::Reason;
 use crate::pace::DEAD_AFTER;
 
 const READ_BYTES: usize = 64 << 10;
-/// Messages are gathered up to this before they are written.
+/// Messages are buffered up to this size before they are written.
 const WRITE_BYTES: usize = 256 << 10;
-/// Frames that follow each other go in one message up to this: each message is received, timed and answered for
-/// on its own, which costs more than a small frame does.
+/// Consecutive frames share one message up to this size, because handling a message costs more than a small
+/// frame does.
 pub(super) const FRAMES_BYTES: usize = 64 << 10;
 
 /// Why a connection of the peer link ended.
@@ -35,10 +36,10 @@ pub enum LinkError {
     Codec(#[from] CodecError),
     #[error(transparent)]
     Refused(#[from] HandshakeRefusal),
-    /// A channel that cannot begin until a person sees to it, in one line.
+    /// The channel cannot start until an operator intervenes.
     #[error("{0}")]
     CannotBegin(Reason),
-    /// A pull that cannot be served now, in one line.
+    /// The request cannot be served at the moment.
     #[error("{0}")]
     CannotServe(Reason),
 }
@@ -48,7 +49,7 @@ pub struct MessageReader<R> {
     read: R,
     buffer: BytesMut,
     decoder: Decoder,
-    /// Set once what comes is compressed.
+    /// It is set once the input is compressed.
     unpacker: Option<Box<Unpacker>>,
     bytes_read: u64,
 }
@@ -60,25 +61,25 @@ impl<R: AsyncRead + Unpin> MessageReader<R> {
         MessageReader { read, buffer: BytesMut::new(), decoder, unpacker: None, bytes_read: 0 }
     }
 
-    /// Everything behind the last message is compressed; see [`MessageWriter::set_line`].
+    /// Decompresses everything after the last message. See [`MessageWriter::set_line`].
     pub fn unpack(&mut self) {
         self.unpacker = Some(Box::default());
     }
 
-    /// Bytes read so far, those of a message under way included.
+    /// The bytes read so far, including those of an incomplete message.
     pub fn bytes_read(&self) -> u64 {
         self.bytes_read
     }
 
-    /// Changes the longest message.
+    /// Changes the size limit for messages.
     pub fn set_max(&mut self, max_bytes: u32) {
         self.decoder.set_max(max_bytes);
     }
 
-    /// The protocol that the connecting side's first bytes name.
+    /// Reads the client's first bytes, and returns the protocol version that they name.
     ///
     /// # Errors
-    /// The stream ended or failed, or is not one of Weft's.
+    /// The stream ended or failed, or the client is not a Weft node.
     pub async fn preamble(&mut self) -> Result<u16, LinkError> {
         while self.buffer.len() < PREAMBLE_BYTES {
             self.fill().await?;
@@ -120,26 +121,27 @@ impl<R: AsyncRead + Unpin> MessageReader<R> {
                 self.bytes_read += bytes as u64;
                 Ok(())
             }
-            // TLS tells an end that was not announced from one that was. Here both may come at any point.
+            // TLS reports a close without notice as an error. In this protocol, either kind of close may come
+            // at any point.
             Err(cause) if cause.kind() == ErrorKind::UnexpectedEof => Err(LinkError::Closed),
             Err(cause) => Err(cause.into()),
         }
     }
 }
 
-/// Writes messages, gathered until [`MessageWriter::flush`].
+/// Writes messages. They are buffered until [`MessageWriter::flush`].
 pub struct MessageWriter<W> {
     write: W,
     out: Vec<u8>,
     encoder: Encoder,
-    /// Behind what is in `out`.
+    /// The frames that will form the next message after those in `out`.
     frames: Vec<u8>,
     line: Option<WireEncoder>,
 }
 
-/// How what is written goes over the line, and how much it is.
+/// Compresses the output if required, and counts its bytes.
 struct WireEncoder {
-    /// None: as it is.
+    /// With `None`, the output is not compressed.
     packer: Option<Packer>,
     packed: Vec<u8>,
     before: Counter,
@@ -151,19 +153,19 @@ impl<W: AsyncWrite + Unpin> MessageWriter<W> {
         MessageWriter { write, out: Vec::new(), encoder: Encoder::default(), frames: Vec::new(), line: None }
     }
 
-    /// Counts everything that is written from now on, and compresses it if it is to go `packed`; nothing is to be
-    /// gathered yet. The counters get its bytes before and after that.
+    /// Counts all later output, and compresses it if `packed` is true. The counters get the bytes before and
+    /// after compression. The buffer must be empty.
     pub fn set_line(&mut self, packed: bool, before: Counter, after: Counter) {
         debug_assert!(self.out.is_empty(), "what was gathered is read as it is");
         self.line = Some(WireEncoder { packer: packed.then(Packer::new), packed: Vec::new(), before, after });
     }
 
-    /// Gathers bytes that are no message: the preamble.
+    /// Buffers raw bytes. It is used for the preamble.
     pub fn put(&mut self, bytes: &[u8]) {
         self.out.extend_from_slice(bytes);
     }
 
-    /// Gathers a message; writes when enough is gathered. Not to be dropped midway.
+    /// Buffers a message, and writes the buffer if it is full. Not cancel-safe.
     ///
     /// # Errors
     /// The message is too long or the stream failed.
@@ -173,8 +175,8 @@ impl<W: AsyncWrite + Unpin> MessageWriter<W> {
         if self.out.len() >= WRITE_BYTES { self.flush().await } else { Ok(()) }
     }
 
-    /// Gathers a frame, in one message with those right before it; writes when enough is gathered. Not to be
-    /// dropped midway.
+    /// Buffers a frame, in the same message as the frames just before it, and writes the buffer if it is
+    /// full. Not cancel-safe.
     ///
     /// # Errors
     /// As [`MessageWriter::queue`].
@@ -186,14 +188,14 @@ impl<W: AsyncWrite + Unpin> MessageWriter<W> {
         if self.out.len() + self.frames.len() >= WRITE_BYTES { self.flush().await } else { Ok(()) }
     }
 
-    /// Makes a message of the frames gathered.
+    /// Encodes the buffered frames as one message.
     fn end_frames(&mut self) -> Result<(), LinkError> {
         if self.frames.is_empty() {
             return Ok(());
         }
         let message = FromServer::Frames(std::mem::take(&mut self.frames));
         self.encoder.encode_into(&message, &mut self.out)?;
-        // Its memory is used again.
+        // The allocation is reused.
         if let FromServer::Frames(mut frames) = message {
             frames.clear();
             frames.shrink_to(FRAMES_BYTES);
@@ -202,7 +204,7 @@ impl<W: AsyncWrite + Unpin> MessageWriter<W> {
         Ok(())
     }
 
-    /// Writes all that was gathered. Not to be dropped midway.
+    /// Writes the buffer. Not cancel-safe.
     ///
     /// # Errors
     /// The stream failed.
@@ -220,7 +222,7 @@ impl<W: AsyncWrite + Unpin> MessageWriter<W> {
         Ok(())
     }
 
-    /// Gathers a message and writes all.
+    /// Buffers a message and flushes.
     ///
     /// # Errors
     /// As [`MessageWriter::queue`].
@@ -229,15 +231,15 @@ impl<W: AsyncWrite + Unpin> MessageWriter<W> {
         self.flush().await
     }
 
-    /// The same for an answer, which the other side waits for.
+    /// Sends a reply for which the other side is waiting, with a timeout.
     ///
     /// # Errors
-    /// It does not take it within [`DEAD_AFTER`], or as [`MessageWriter::queue`].
+    /// The reply cannot be written within [`DEAD_AFTER`], or as [`MessageWriter::queue`].
     pub async fn answer<T: LinkMessage>(&mut self, message: &T) -> Result<(), LinkError> {
         timeout(DEAD_AFTER, self.send(message)).await.unwrap_or(Err(LinkError::Silent(DEAD_AFTER)))
     }
 
-    /// Writes all and tells the other side that nothing more comes.
+    /// Flushes, and shuts down the writing half of the stream.
     ///
     /// # Errors
     /// The stream failed.
@@ -254,7 +256,7 @@ impl WireEncoder {
             self.after.increment(plain.len() as u64);
             return write.write_all(plain).await;
         };
-        // A long message goes out piece by piece, so that neither memory nor the thread's other tasks feel it.
+        // A long message is compressed in pieces, to limit memory and to let the thread's other tasks run.
         for piece in plain.chunks(WRITE_BYTES) {
             self.packed.clear();
             packer.pack(piece, &mut self.packed);

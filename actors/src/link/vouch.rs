@@ -1,4 +1,5 @@
-//! Checks a reader's [receipts](weft_core::mark::receipts) against the history that this node would serve to it.
+//! Checks that the source still has the transactions that a reader has already received. The reader's
+//! [receipts](weft_core::mark::receipts) are compared with the history that this node would serve to it.
 
 use weft_core::mark::receipts::{LostHistory, Receipt, Receipts};
 

@@ -1,5 +1,5 @@
-//! What a node has of an instance that its site captures: the replicator or the follower, and what both share
-//! with those who read it.
+//! A node's state for one captured instance. It starts the replicator or the follower, and gives the peer
+//! link access to the event buffer and the ledger that they write.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -31,13 +31,13 @@ use crate::link::{MasterHandle, SourceHandle, Sources, StartPositions};
 use crate::ports::SourceError;
 use crate::report::status::DirectionStatus;
 
-/// So long a node that just began may take to store where a channel begins, before who asks is sent away.
+/// How long a request waits for a newly started node to store a channel's start, before it is refused.
 const START_PATIENCE: Duration = Duration::from_secs(1);
 const START_LOOK: Duration = Duration::from_millis(5);
 
 /// An instance whose binlog this node captures, or follows.
 pub struct Captured {
-    /// Full name.
+    /// The full name of the instance.
     pub name: String,
     pub args: Arc<ReplicatorArgs>,
     /// See [`SourceHandle::backlog_sent`].
@@ -53,14 +53,16 @@ pub struct Captured {
 /// A direction into an instance: its channel, and the full name of its source.
 pub type InboundDirection = (String, String);
 
-/// The directions into an instance, and how far they are: the ledger's expiry waits for them.
+/// The directions into an instance, with their status. Ledger entries do not expire before these have passed
+/// them.
 pub type Inbound = Arc<Mutex<Vec<(InboundDirection, Board<DirectionStatus>)>>>;
 
-/// By channel and target of what goes out of an instance: the directions that bring what is passed on there.
+/// For each outgoing channel and target, the inbound directions whose changes the instance relays to that
+/// target.
 pub type Relays = HashMap<(String, InstanceId), Vec<InboundDirection>>;
 
 impl Captured {
-    /// `master` is the other end of what `following` has.
+    /// `master` is the sender for the receiver in `following`.
     pub fn new(
         following: FollowerArgs,
         master: watch::Sender<Option<String>>,
@@ -79,7 +81,7 @@ impl Captured {
         }
     }
 
-    /// This direction brings changes into the instance.
+    /// Registers a direction into the instance.
     pub fn has_inbound(&self, from: InboundDirection, board: Board<DirectionStatus>) {
         self.inbound.lock().unwrap_or_else(PoisonError::into_inner).push((from, board));
     }
@@ -104,7 +106,7 @@ impl Captured {
         }
     }
 
-    /// Another node serves the instance, at this peer address; None: nobody does.
+    /// Sets the peer address of the other node that serves the instance, or `None` if there is none.
     pub fn is_served_at(&self, peer: Option<String>) {
         self.master.send_if_modified(|known| {
             let moved = *known != peer;
@@ -128,7 +130,7 @@ impl Captured {
         }
     }
 
-    /// Neither captures nor copies until it runs again: other nodes do better, and readers go to them.
+    /// Reports a crashed actor as a local failure, so that another node takes over and readers go there.
     fn tell_dead(&self) -> TellDead {
         let args = self.args.clone();
         Arc::new(move |why, _| {
@@ -140,21 +142,21 @@ impl Captured {
         })
     }
 
-    /// Brings the gauges up to date while no actor does.
+    /// Updates the gauges while no actor is running.
     pub fn show(&self) {
         show(&self.args);
     }
 
-    /// The node has nothing to do with the instance any more.
+    /// Resets the gauges, because the node no longer has the instance.
     pub fn rest(&self) {
         SourceGauges::new(&self.name).rest();
     }
 
-    /// See [`ReplicatorMessage::ReadToEnd`]; nothing where the node does not capture.
+    /// See [`ReplicatorMessage::ReadToEnd`]. It does nothing if the node is not capturing.
     pub async fn read_to_end(&self) {
         let replicator = self.running.lock().unwrap_or_else(PoisonError::into_inner).clone();
         if let Some(replicator) = replicator {
-            // One that is gone reads nothing.
+            // The call fails only if the replicator is gone.
             let _ = replicator.call(ReplicatorMessage::ReadToEnd, None).await;
         }
     }
@@ -195,7 +197,7 @@ impl Captured {
     }
 }
 
-/// What was true when an actor showed it last would be taken for the lag of now.
+/// Updates the gauges, whose last values would otherwise be taken for the current lag.
 fn show(args: &ReplicatorArgs) {
     SourceGauges::new(&args.instance).show(args);
 }
@@ -232,7 +234,7 @@ impl Sources for Served {
     }
 }
 
-/// Where channels begin, once the replicator has stored it.
+/// Answers the questions of pulls from the state of capture.
 struct Starts {
     args: Arc<ReplicatorArgs>,
     inbound: Inbound,
@@ -242,7 +244,7 @@ struct Starts {
 impl StartPositions for Starts {
     fn channel_start<'a>(&'a self, channel: &'a str) -> BoxFuture<'a, Result<Scn, SourceError>> {
         async move {
-            // A node that begins has it in a moment: to be asked again would take longer.
+            // A starting node stores it within a moment, which is quicker than a reconnection.
             let asked = Instant::now();
             loop {
                 match self.args.starts.get().remove(channel) {
@@ -274,7 +276,7 @@ impl StartPositions for Starts {
         names::filter(&self.args, filter).boxed()
     }
 
-    /// Only the node that captures asks, and so the server that it captures.
+    /// Only the serving node asks, so the reply comes from the server that is captured.
     fn primary(&self) -> BoxFuture<'_, Result<Candidate, SourceError>> {
         async move {
             if self.follows() {
@@ -286,7 +288,7 @@ impl StartPositions for Starts {
         .boxed()
     }
 
-    /// Until the server has answered it is taken for the one captured last.
+    /// Until the server has replied, it is assumed to be the one that was captured last.
     fn server_id(&self) -> u32 {
         match self.args.board.get().server_id {
             0 => CapturedServer::newest_of(&self.args.buffer.catalog()).map_or(0, |server| server.server_id),

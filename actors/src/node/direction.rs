@@ -1,4 +1,5 @@
-//! A direction that this node applies while it serves the target.
+//! The node's handle for a direction that it applies while it serves the target. The handle starts the
+//! direction's actor under the supervisor, and forwards the requests of operators and copies to it.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -38,7 +39,7 @@ pub struct RunningDirection {
 }
 
 impl RunningDirection {
-    /// The direction that `args` describe. `paused` is told to it.
+    /// The node uses `paused` to tell the actor about pauses in the site's shared state.
     pub fn new(args: DirectionArgs, paused: watch::Sender<bool>) -> RunningDirection {
         RunningDirection {
             channel: args.channel.clone(),
@@ -52,12 +53,12 @@ impl RunningDirection {
         }
     }
 
-    /// As the site knows it.
+    /// The direction's name in the site's shared state.
     pub fn name(&self) -> DirectionName {
         DirectionName { channel: self.channel.clone(), from: self.from.clone(), to: self.to.clone() }
     }
 
-    /// Of its main line.
+    /// The target of the main queue.
     pub fn target(&self) -> &dyn Target {
         &*self.args.target
     }
@@ -65,7 +66,7 @@ impl RunningDirection {
     /// See [`objects::copy`].
     ///
     /// # Errors
-    /// Likewise.
+    /// Those of that function.
     pub async fn copy_objects(
         &self,
         queue: &TableName,
@@ -98,7 +99,7 @@ impl RunningDirection {
         }
     }
 
-    /// Takes note of whether the site paused it.
+    /// Tells the actor whether the site's shared state has the direction paused.
     pub fn heed(&self, agreed: &SiteState) {
         let paused = agreed.paused.contains(&self.name());
         self.paused.send_if_modified(|known| std::mem::replace(known, paused) != paused);
@@ -112,10 +113,10 @@ impl RunningDirection {
         self.call(|reply| DirectionMessage::Command(command, reply)).await
     }
 
-    /// Passes statements that wait in this side line.
+    /// Passes statements that wait in this held-table queue.
     ///
     /// # Errors
-    /// Why they are not all passed.
+    /// Why not all of them were passed.
     pub async fn pass_statements(&self, line: LineId, statements: Vec<Scn>) -> Result<(), String> {
         self.call(|reply| DirectionMessage::PassStatements(line, statements, reply)).await
     }
@@ -133,32 +134,33 @@ impl RunningDirection {
         }
     }
 
-    /// Whether it says that changes were lost.
+    /// Whether the direction is stopped because changes were lost.
     pub fn is_at_gap(&self) -> bool {
         self.board.get().is_at_gap()
     }
 
-    /// Whether it runs, and has come to `tip`. It skips to there if it stands at a gap.
+    /// Whether the direction is running and has reached `tip`. If it is stopped at a gap, it skips to `tip`.
     ///
     /// # Errors
-    /// Why it does not skip.
+    /// Why the skip failed.
     pub async fn reach(&self, tip: Scn) -> Result<bool, String> {
         let status = self.board.get();
-        // A reason that is only left over from when the target was not captured is none to skip anything.
+        // Only a refusal by the source justifies a skip. The reason may be left over from a gap in the
+        // target's capture.
         if status.is_at_gap() && status.is_refused && status.watermark < Some(tip) {
             self.command(Command::SkipTo(tip)).await?;
         }
         Ok(status.phase.runs() && status.watermark >= Some(tip))
     }
 
-    /// Has it look at its [`CopySignals`] now.
+    /// Makes the actor check its [`CopySignals`] now.
     pub fn wake(&self) {
         if let Some(actor) = self.actor() {
             let _ = actor.cast(DirectionMessage::Wake);
         }
     }
 
-    /// Has what is in flight finished and committed.
+    /// Waits until the changes in flight are committed.
     pub async fn drain(&self) {
         if let Some(actor) = self.actor() {
             // An actor that is gone has nothing in flight.
@@ -166,7 +168,7 @@ impl RunningDirection {
         }
     }
 
-    /// Its actor is stopped, and what it showed of itself says nothing any more.
+    /// Resets the status and the metrics after the actor has stopped.
     pub fn stopped(&self) {
         *self.running.lock().unwrap_or_else(PoisonError::into_inner) = None;
         self.board.update(|status| *status = DirectionStatus::default());
@@ -178,7 +180,7 @@ impl RunningDirection {
     }
 }
 
-/// The direction stands still, and what it lacks grows with the clock.
+/// Shows the direction as stopped after its actor has crashed, with a lag that grows with the clock.
 fn tell_dead(args: &DirectionArgs, why: &Reason, after: Duration) {
     args.board.update(|status| {
         (status.phase, status.reason, status.note) = (Phase::Stopped, Some(why.clone()), None);

@@ -1,4 +1,5 @@
-//! What a node tells the others of its posts, and what the leader of a site makes of that.
+//! Builds what a node announces by gossip about its instances, such as how far it has captured each. It also
+//! turns all nodes' announcements into the facts from which the site's leader assigns instances to nodes.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -13,15 +14,17 @@ use weft_core::site::{Facts, NodeFacts};
 use super::post::Post;
 use crate::site::GatherFacts;
 
-/// A copy that is being opened, or replaced by the site's history: more than nothing, and less than any other.
+/// The position of a history that is being opened or replaced. It ranks above no history, and below any
+/// other.
 const LAST_RESORT: Scn = Scn::of_transaction(0, 0, 1);
 
-/// What the node holds of each instance of its site, by full name.
+/// The node's role and position for each instance of its site, by the instance's full name.
 pub fn holdings(posts: &[Arc<Post>]) -> BTreeMap<String, Holding> {
     posts.iter().map(|post| (post.instance.clone(), holding(post))).collect()
 }
 
-/// Sorts nodes by what they can do for those who read the instance: who serves it first, then who lives.
+/// A sort key for the nodes that a reader of the instance may try. The serving node comes first, then the
+/// other live nodes.
 pub fn service_order(members: &Members, instance: &str, node: &str) -> impl Ord + use<> {
     let member = members.get(node).filter(|member| member.alive);
     let holding = member.and_then(|member| member.said.sources.get(instance));
@@ -41,8 +44,8 @@ fn holding(post: &Post) -> Holding {
     }
 }
 
-/// What is known of the nodes of `site`, for a leader among them; `instances` says which there are to serve. Who
-/// lives and where is not asked here.
+/// Returns the function that collects the announcements of the nodes of `site` for its leader. `instances`
+/// lists the instances to assign. The Raft group adds which nodes are alive, and their zones.
 pub fn gather(
     members: watch::Receiver<Arc<Members>>,
     site: &str,
@@ -51,7 +54,7 @@ pub fn gather(
     let site = site.to_owned();
     Arc::new(move || {
         let members = members.borrow().clone();
-        // One that has not opened its files yet has said nothing.
+        // A node that has not opened its files yet has announced nothing.
         let here =
             members.iter().filter(|(_, member)| member.place.site == site && !member.said.sources.is_empty());
         let nodes = here.map(|(id, member)| (id.clone(), node_facts(&member.said))).collect();

@@ -1,4 +1,5 @@
-//! Fills one table through a direction: the next chunk is read while those before it are written.
+//! Copies the rows of one table through a direction, in chunks. The next chunk is read while the earlier ones
+//! are being written.
 
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
@@ -17,21 +18,21 @@ use crate::direction::message::DirectionMessage;
 use crate::direction::reloads::ReloadPort;
 use crate::ports::TargetError;
 
-/// Chunks of one table that are read or written at a time.
+/// The most chunks of one table that are being read or written at a time.
 const CHUNKS_AHEAD: usize = 3;
 
-/// Why a copy does not get on. It is tried again, from what is stored.
+/// Why a copy makes no progress. It is retried from its stored state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum CopyError {
-    /// No table would: a node or a server is away, or the direction does not run.
+    /// All tables are affected, because a node or a server is down, or the direction is not running.
     #[error("{0}")]
     Interrupted(String),
-    /// This table waits, and others go on.
+    /// This table waits, and the others continue.
     #[error("{0}")]
     Waits(String),
     #[error("the source has no such table any more")]
     Dropped,
-    /// It cannot be read in chunks, and needs a [`reload`].
+    /// The table cannot be read in chunks, and needs a [`reload`].
     #[error("the table has no primary key")]
     Keyless,
 }
@@ -46,24 +47,25 @@ impl From<TargetError> for CopyError {
     }
 }
 
-/// The rows of a table behind a key.
+/// A request for the rows of a table after a key.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ChunkQuery {
     pub table: TableName,
-    /// None: from the first row.
+    /// With `None`, the chunk starts at the first row.
     pub after: Option<KeyCursor>,
     pub size: ChunkSize,
 }
 
-/// The node that captures the source. All that it has sent before it is asked is visible in the chunk.
+/// Reads chunks through the node that captures the source. A chunk includes every change that the node sent
+/// before the request.
 pub trait ChunkSource: Send + Sync {
     fn read(&self, query: ChunkQuery) -> BoxFuture<'_, Result<Chunk, CopyError>>;
 }
 
-/// A chunk that is committed, with all before it.
+/// A chunk that is committed, as are all earlier ones.
 #[derive(Debug, Clone)]
 pub struct FilledChunk {
-    /// None: it was the last.
+    /// The cursor of the next chunk, or `None` if this was the last.
     pub next: Option<KeyCursor>,
     pub read: u64,
     pub inserted: u64,
@@ -71,7 +73,7 @@ pub struct FilledChunk {
     pub in_doubt: u64,
 }
 
-/// The chunks from `first` to the table's end. Nothing behind an error counts.
+/// Copies the chunks from `first` to the end of the table. Items after an error must be ignored.
 pub fn fill<'a>(
     direction: &'a RunningDirection,
     source: &'a dyn ChunkSource,
@@ -99,8 +101,8 @@ fn delivery_of(chunk: Chunk) -> Result<Delivery, CopyError> {
     })
 }
 
-/// [Replaces](weft_core::copy::reload) all rows of a table without a key. `snapshots` answers `first` with the first part of a new
-/// snapshot. `count` is told the rows of each part.
+/// [Replaces](weft_core::copy::reload) all rows of a table without a key. `snapshots` returns the first part
+/// of a new snapshot for `first`. `count` is called with the number of rows in each part.
 ///
 /// # Errors
 /// The target's table may then lack rows and changes, until a reload succeeds.

@@ -1,16 +1,17 @@
-//! What a node does for the instances of its site, whatever its ports are.
+//! Runs the actors that a node needs for each instance of its site, according to the site's assignment of
+//! instances to nodes. It uses only ports, so the program and the simulator share it.
 //!
-//! | file | what |
+//! | Module | Contents |
 //! |---|---|
-//! | `seat` | does what the group of the site's nodes agreed |
-//! | `post` | what the node does for one instance: it serves it, or follows who does |
-//! | `captured` | the replicator or the follower of an instance, and what readers get of it |
-//! | `direction` | a direction into an instance |
-//! | `fill` | copies a table's rows through a direction |
-//! | `referee` | the conflict resolver of an instance |
-//! | `facts` | what the node tells the others, and what the leader of its site plans on |
-//! | `progress` | what an instance's heartbeats say about the directions into it |
-//! | `supervisor` | keeps the actors of a post alive |
+//! | `seat` | Follows the site's shared state, and gives each instance worker its role. |
+//! | `post` | The instance worker, which serves one instance or follows the node that does. |
+//! | `captured` | The replicator or the follower of an instance, and its handles for readers. |
+//! | `direction` | The handle of a direction into an instance. |
+//! | `fill` | Copies a table's rows through a direction. |
+//! | `referee` | Starts the conflict resolver of an instance. |
+//! | `facts` | What the node announces by gossip, and what the leader plans with. |
+//! | `progress` | The progress reports in an instance's heartbeats. |
+//! | `supervisor` | Restarts the actors of an instance worker when they crash. |
 
 pub mod captured;
 pub mod direction;

@@ -1,8 +1,9 @@
-//! What this node does for one instance of its site: it serves it, or follows who does.
+//! The instance worker, which runs this node's actors for one instance. Depending on its role, it serves the
+//! instance or follows the node that does.
 //!
-//! To serve an instance is to capture it and to apply all that comes into it. Both go together: the shards
-//! ask the ledger that the capture writes. A node that follows copies all that a capture makes, and can serve
-//! at once.
+//! To serve an instance means to capture it and to apply all directions into it. One node does both, because
+//! the shards read the ledger that capture writes. A follower copies everything that capture produces, so it
+//! can take over at once.
 
 use std::fmt;
 use std::sync::Arc;
@@ -25,24 +26,25 @@ use crate::link::BACKLOG_BYTES;
 
 /// How long actors may take to stop.
 const STOP_MAX: Duration = Duration::from_secs(2);
-/// Actors that did not start are started again after this.
+/// The pause before actors that failed to start are started again.
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
 const SHOW_EVERY: Duration = Duration::from_secs(1);
-/// A node that began has so long to find its place in the site before it sends readers away.
+/// A newly started node has this long to get a role, before it sends readers to other nodes.
 const PLACE_WITHIN: Duration = Duration::from_secs(3);
-/// A channel that has not moved for so long waits for something else than a processor.
+/// A channel that has not advanced for this long is not limited by the CPU.
 const MOVES_WITHIN_US: u64 = 1_000_000;
 
-/// What is wanted of this node for an instance.
+/// What this node should do for an instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Role {
-    /// Nothing, for now.
+    /// Nothing for the moment.
     Rest,
-    /// The epoch of the assignment: after another node served in between, everything begins anew.
+    /// Serve the instance. `epoch` identifies the assignment, so that all actors restart if another node has
+    /// served in between.
     Serve { epoch: u64 },
-    /// Copy from who serves it.
+    /// Copy from the serving node.
     Follow,
-    /// Nothing any more: the node ends.
+    /// Stop everything, because the node is shutting down.
     Leave,
 }
 
@@ -57,27 +59,27 @@ impl fmt::Display for Role {
     }
 }
 
-/// All that the node has for one instance.
+/// The node's actors and state for one instance.
 pub struct Post {
     /// Full name of the instance.
     pub instance: String,
-    /// None where no channel reads from it.
+    /// It is `None` if the instance is not captured.
     pub captured: Option<Arc<Captured>>,
-    /// The directions into it.
+    /// The directions into the instance.
     pub directions: Vec<Arc<RunningDirection>>,
-    /// Where it decides conflicts by a rule.
+    /// The conflict resolver, if this instance decides conflicts by a rule.
     pub referee: Option<Child>,
-    /// What the node is to do; its [`Seat`](super::seat::Seat) says it.
+    /// The role that the node's [`Seat`](super::seat::Seat) has assigned.
     pub role: watch::Sender<Role>,
-    /// What the node saw when it looked last; None: it did not look.
+    /// The result of the node's last check of the instance, or `None` before the first.
     pub looked: Board<Option<Looked>>,
 }
 
-/// How well a node could serve an instance, or does.
+/// How well a node serves an instance, or could serve it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Looked {
     pub reach: Reach,
-    /// Whether it served then: who does is held to another measure.
+    /// Whether the node served the instance at the time. A serving node is judged by other criteria.
     pub serves: bool,
 }
 
@@ -102,7 +104,7 @@ impl Post {
         job::run(&self.role, Role::eq, start_if_serving).await;
     }
 
-    /// Whether the instance is captured, and nothing of that is here.
+    /// Whether the instance is captured, but this node has none of its history.
     pub fn holds_nothing(&self) -> bool {
         self.captured.as_ref().is_some_and(|captured| captured.args.buffer.catalog().is_empty())
     }
@@ -118,12 +120,13 @@ impl Post {
             || self.directions.iter().any(applies)
     }
 
-    /// How well the node could serve it, or does; None: it did not look since that changed.
+    /// How well the node serves the instance or could serve it. It is `None` if there was no check since its
+    /// role changed.
     pub fn reach(&self) -> Option<Reach> {
         self.looked.get().filter(|looked| looked.serves == self.is_served()).map(|looked| looked.reach)
     }
 
-    /// Does what the role says, until that is to leave.
+    /// Runs the actors for the current role, until the role is `Leave`.
     pub async fn keep(self: Arc<Post>) {
         let mut role = self.role.subscribe();
         let mut worked = false;
@@ -132,7 +135,7 @@ impl Post {
             if now == Role::Rest && worked {
                 self.send_readers_away();
             } else if matches!(now, Role::Serve { .. }) && !worked {
-                // A follower takes them back once it has a copy.
+                // A follower accepts readers again only once it has a copy.
                 self.take_readers_back();
             }
             worked = now != Role::Rest;
@@ -157,7 +160,7 @@ impl Post {
         }
     }
 
-    /// Nobody else does while the node rests.
+    /// Updates the gauges while the node has no role, because no actor does so then.
     async fn keep_showing(&self) {
         let began = Instant::now();
         loop {
@@ -169,7 +172,7 @@ impl Post {
         }
     }
 
-    /// Nothing comes here any more, while other nodes go on: readers would wait for ever.
+    /// Refuses readers, which would otherwise wait forever at a node that receives no changes.
     fn send_readers_away(&self) {
         if let Some(captured) = &self.captured {
             let reason = StopCode::NodeNotReady.because(format!(
@@ -181,14 +184,14 @@ impl Post {
         }
     }
 
-    /// Whoever begins to serve has a part, also before the database has answered.
+    /// Accepts readers again as soon as the node begins to serve, even before the database has replied.
     fn take_readers_back(&self) {
         self.captured
             .iter()
             .for_each(|captured| captured.args.board.update(|status| status.standstill = None));
     }
 
-    /// Has what is in flight at the instance finished and committed.
+    /// Waits until the changes in flight to the instance are committed.
     pub async fn drain(&self) {
         futures::future::join_all(self.directions.iter().map(|direction| direction.drain())).await;
     }
@@ -223,10 +226,10 @@ impl Post {
     }
 }
 
-/// Waits until there is no supervisor, and with it none of its children, and then a little longer.
+/// Waits until the supervisor and its children are gone, and then pauses before they are restarted.
 async fn must_begin_anew(working: Option<&mut Working>) {
     if let Some(working) = working {
-        // However it ended.
+        // It does not matter how the supervisor ended.
         let _ = (&mut working.supervising).await;
     }
     tokio::time::sleep(AGAIN_AFTER).await;

@@ -1,4 +1,6 @@
-//! Makes the [progress reports](weft_core::feed::failover::report) that an instance writes with its heartbeats.
+//! Builds the [progress reports](weft_core::feed::failover::report) that an instance writes with its
+//! heartbeats. They record how far it has applied the other sites' changes, so that a feed reader can move
+//! between sites.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
@@ -35,7 +37,7 @@ pub struct ProgressReporter {
 impl ProgressReporter {
     /// The rows for a heartbeat that is written after this call.
     pub fn rows(&self) -> Vec<(String, String)> {
-        // First, so that all up to here was committed before the directions are looked at.
+        // This is read first, so that everything up to it was committed before the directions are examined.
         let Some(captured) = self.buffer.newest() else { return Vec::new() };
         let server_id = CapturedServer::newest_of(&self.buffer.catalog()).map(|server| server.server_id);
         let boards = self.inbound.lock().unwrap_or_else(PoisonError::into_inner).clone();
@@ -62,7 +64,8 @@ impl ProgressReporter {
 }
 
 impl ReportScope {
-    /// None: nothing certain is known. During a copy, the watermark says nothing about the rows that are still to come.
+    /// Returns `None` if nothing certain is known. During a copy, the watermark says nothing about the rows
+    /// still to come.
     fn progress(&self, source: InstanceId, status: &DirectionStatus) -> Option<SourceProgress> {
         let (mut applied, received) = status.extent.bounds.filter(|_| !status.extent.is_copying)?;
         for (id, begins) in &status.extent.parted {

@@ -1,4 +1,5 @@
-//! The node's seat among the nodes of its site: it does what their group agreed, while it may.
+//! A node's membership in its site. It watches the site's shared state and the node's lease, and gives each
+//! instance worker its role. When the node shuts down, it hands its instances over to other nodes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,19 +16,19 @@ use super::post::{Post, Role};
 use crate::site::Group;
 use crate::task;
 
-/// A lease that ends is noticed at least this soon, also after the process stood still.
+/// An expired lease is noticed within this time, even after the process was suspended.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// How long a node that leaves waits for others to take over what it serves.
 const HAND_OVER_MAX: Duration = Duration::from_secs(4);
-/// How long one that nobody takes over from reads on in its binlogs.
+/// How long a node that shuts down without a successor keeps reading its binlogs.
 const LAST_READ_MAX: Duration = Duration::from_secs(3);
-/// A node that yields an instance asks again after this.
+/// A node that offers an instance to another node repeats the proposal after this time.
 const YIELD_MAX: Duration = Duration::from_millis(500);
 
-/// Peer address of the node with this id, as far as it is known.
+/// Returns the peer address of the node with this id, if it is known.
 pub type WhereIs = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 
-/// Keeps the posts of one node.
+/// Runs the instance workers of one node.
 pub struct Seat {
     group: Group,
     node: String,
@@ -37,7 +38,7 @@ pub struct Seat {
 }
 
 impl Seat {
-    /// Begins to do what the group agrees for `node`, which is this one.
+    /// Starts to follow the group's assignments for `node`, which is the name of this node.
     pub fn take(group: Group, node: &str, where_is: WhereIs, posts: &[Arc<Post>]) -> Seat {
         let keep = |post: &Arc<Post>| {
             (
@@ -59,8 +60,8 @@ impl Seat {
         Seat { group, node, kept, steering, leaving }
     }
 
-    /// Gives everything up: to the other nodes if there are any that can take it, else after what is in
-    /// flight is committed, and captured.
+    /// Hands the instances over to other nodes, if any can take them. For the rest, it commits and captures
+    /// the changes in flight, and then stops.
     pub async fn leave(self, drain_max: Duration) {
         self.leaving.send_replace(true);
         let deadline = Instant::now() + drain_max;
@@ -75,7 +76,7 @@ impl Seat {
         self.end().await;
     }
 
-    /// Ends all that runs, after what is in flight is committed.
+    /// Commits the changes in flight, and stops all instance workers.
     pub async fn rest(self, drain_max: Duration) {
         self.drain(Instant::now() + drain_max).await;
         self.end().await;
@@ -98,7 +99,8 @@ impl Seat {
         join_all(self.kept.into_iter().map(|(_, kept)| kept)).await;
     }
 
-    /// Serves on until others do: the instances stand still only while they take over.
+    /// Keeps serving until other nodes take over, so that the instances are interrupted only during the
+    /// takeover itself.
     async fn hand_over(&self) {
         let serves = || self.kept.iter().any(|(post, _)| post.is_served());
         if !serves() {
@@ -119,13 +121,13 @@ impl Seat {
     }
 }
 
-/// Tells the posts their roles.
+/// Sets the role of each instance worker.
 struct Steering {
     group: Group,
     node: String,
     where_is: WhereIs,
     posts: Vec<Arc<Post>>,
-    /// Those that are not settled, by instance.
+    /// The instances of which this node has no history, until it is settled whether it may serve them.
     claims: BTreeMap<String, SeatClaim>,
 }
 
@@ -136,7 +138,7 @@ impl Steering {
         let mut proposing = JoinSet::new();
         loop {
             lease.borrow_and_update();
-            // First: a lease vouches for the state that is read behind it.
+            // The lease is checked first, because it only covers the state that is read after it.
             let may_serve = group.has_lease();
             let agreed = state.borrow_and_update().clone();
             let is_removed = group.view().borrow().is_removed || agreed.removed.contains(node);
@@ -167,7 +169,8 @@ impl Steering {
         });
     }
 
-    /// Beside the steering, which must not wait: a node that is cut off gets no answer, and its lease ends meanwhile.
+    /// Proposals run in tasks. A node that is cut off gets no reply, and must still notice that its lease
+    /// expires.
     fn propose(&self, is_back: bool, proposing: &mut JoinSet<()>) {
         for (instance, claim) in &self.claims {
             if let SeatClaim::Yielded { command, .. } = claim {
@@ -184,7 +187,7 @@ impl Steering {
             post.directions.iter().for_each(|direction| direction.heed(agreed));
             let may_serve = may_serve && !self.claims.contains_key(&post.instance);
             let wanted = match role_of(agreed, &post.instance, &self.node, may_serve) {
-                // It is to take over nothing any more.
+                // A removed node must not be ready to take over.
                 Role::Follow if is_removed => Role::Rest,
                 wanted => wanted,
             };
@@ -206,7 +209,7 @@ async fn yield_seat(group: Group, instance: String, command: SiteCommand) {
     );
 }
 
-/// The node left, and is back.
+/// Tells the site that a node which has shut down is back.
 async fn undrain(group: Group, node: String) {
     if let Err(error) = group.propose(SiteCommand::Undrain { node }).await {
         tracing::debug!(%error, "cannot tell the site that this node is back, so it is still drained");

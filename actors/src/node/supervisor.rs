@@ -1,18 +1,19 @@
-//! The supervisor of a post: keeps its actors alive, and says so while one is not.
+//! Supervises the actors of an instance worker. It restarts those that crash, and reports them as dead
+//! meanwhile.
 //!
-//! Troubles of the world (servers, networks, disks) never end an actor; they are its states. An actor that dies broke
-//! an invariant. It is started afresh from what is durable, after a pause that doubles with each death of late, so that
-//! one that keeps dying does no harm in a loop. None is given up for good: the cause may go, and what a dead actor said
-//! last would be taken for true.
+//! Failures of servers, networks and disks never end an actor, because it handles them as states. A crash is
+//! therefore a bug. The actor is restarted from what is on disk, after a pause that doubles with each recent
+//! crash. The supervisor never gives up, because the cause may go away, and the last status of a dead actor
+//! would be taken for current.
 //!
-//! | actor | what its death means until it runs again |
+//! | Actor | Effect of a crash, until it runs again |
 //! |---|---|
-//! | replicator | the node cannot serve the instance: another one of its site does, if it can |
-//! | follower | the node is given nothing of the instance to serve, and sends readers to others |
-//! | direction | the direction is stopped, with the reason and a lag that grows |
-//! | shard of a direction | the direction recovers from its marks: see [`direction`](crate::direction) |
-//! | referee | the last write holds, and open conflicts grow old |
-//! | the supervisor itself | its [`Post`](super::post::Post) begins anew with all of them |
+//! | Replicator | The node cannot serve the instance. Another node of its site does, if it can. |
+//! | Follower | The node is not assigned the instance, and sends readers to other nodes. |
+//! | Direction | The direction is shown as stopped, with the reason and a growing lag. |
+//! | Shard | Its [`direction`](crate::direction) recovers from the marks. |
+//! | Conflict resolver | The last write wins, and open conflicts stay open. |
+//! | The supervisor itself | Its [`Post`](super::post::Post) restarts all actors. |
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -30,15 +31,15 @@ use crate::pace::Backoff;
 /// Starts a child under the supervisor's cell.
 pub type StartChild = Arc<dyn Fn(ActorCell) -> BoxFuture<'static, Result<ActorCell, SpawnErr>> + Send + Sync>;
 
-/// Has status and metrics say that a child is dead, and why: at its death and every second until it runs. The time is
-/// how long ago that was said last.
+/// Shows in the status and the metrics that a child is dead, and why. It is called at the crash, and then
+/// every second until the child runs. The duration is the time since the previous call.
 pub type TellDead = Arc<dyn Fn(&Reason, Duration) + Send + Sync>;
 
-/// A child.
+/// An actor that the supervisor starts and restarts.
 #[derive(Clone)]
 pub struct Child {
     pub kind: ChildKind,
-    /// What it does that for, for logs.
+    /// The name of its instance or direction, for logs.
     pub name: String,
     pub start: StartChild,
     pub tell_dead: TellDead,
@@ -54,7 +55,7 @@ pub enum ChildKind {
 }
 
 impl ChildKind {
-    /// As logs and metrics have it.
+    /// The name used in logs and metrics.
     pub fn as_str(self) -> &'static str {
         match self {
             ChildKind::Replicator => "replicator",
@@ -69,14 +70,14 @@ impl ChildKind {
 pub enum SupervisorMessage {
     /// Start this child again.
     Restart(usize),
-    /// Every second: say who is dead.
+    /// Sent every second, to report the dead children.
     Tick,
 }
 
-/// The pause before a child is started again: after its first death, and at most.
+/// The pause before a restart after the first crash, and the longest pause.
 const PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
-/// Deaths longer ago than this do not lengthen it.
+/// Crashes longer ago than this do not lengthen the pause.
 const OF_LATE: Duration = Duration::from_secs(600);
 const TICK: Duration = Duration::from_secs(1);
 
@@ -85,9 +86,9 @@ pub struct Supervisor;
 pub struct SupervisorState {
     children: Vec<Child>,
     running: HashMap<ActorId, usize>,
-    /// When each child died of late.
+    /// The times of each child's recent crashes.
     deaths: Vec<Vec<Instant>>,
-    /// Why, by child, of those that do not run.
+    /// The reason for each child that is not running.
     dead: BTreeMap<usize, Reason>,
 }
 
@@ -106,7 +107,7 @@ impl Actor for Supervisor {
         for index in 0..state.children.len() {
             state.start(&myself, index).await?;
         }
-        // A counter that is there only once it counted hides its first step.
+        // The counters are exported at zero, or Prometheus would miss their first increment.
         state.children.iter().for_each(|child| deaths_of(child.kind).increment(0));
         myself.send_interval(TICK, || SupervisorMessage::Tick);
         Ok(state)
@@ -140,7 +141,7 @@ impl Actor for Supervisor {
                     state.died(&myself, index, &error.to_string());
                 }
             }
-            // Only the end of the post's work stops a child.
+            // A child stops normally only when the instance worker changes its role.
             SupervisionEvent::ActorTerminated(who, ..) => {
                 state.running.remove(&who.get_id());
             }
@@ -244,7 +245,7 @@ mod tests {
         assert_eq!(pause_after(10_000), PAUSE_MAX);
     }
 
-    /// After its eleventh death a direction was given up, and its last state and lag were shown for ever.
+    /// A direction was once given up after its eleventh crash, and its last state and lag were shown forever.
     #[tokio::test(start_paused = true)]
     async fn a_child_that_keeps_dying_is_told_dead_all_the_time_and_is_back_once_the_cause_is_gone() {
         let left = Arc::new(AtomicUsize::new(12));

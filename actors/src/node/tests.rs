@@ -1,4 +1,4 @@
-//! What a node shows of an instance that it does nothing for.
+//! Tests the status of an instance worker that has no role, or whose actors crash.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -49,8 +49,8 @@ fn post_of(node: &SiteNode, peers: Arc<dyn Peers>) -> Post {
     }
 }
 
-/// It was cut off from the others of its site, and its last lag, of some milliseconds, hid that nobody read the
-/// database.
+/// The node was cut off from its site, and its last lag of a few milliseconds hid that no node was reading
+/// the database.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_rests_shows_a_lag_that_grows_until_it_has_nothing_to_do_with_the_instance() {
     let recorder = PrometheusBuilder::new().build_recorder();
@@ -76,8 +76,8 @@ async fn a_node_that_rests_shows_a_lag_that_grows_until_it_has_nothing_to_do_wit
     assert!(lag().is_some_and(f64::is_nan), "{:?}", lag());
 }
 
-/// A node that was removed opens its copy anew and rests from the start: who pulls from it as it was the one that served
-/// would wait for ever.
+/// A removed node restarts and never gets a role. Clients that still pull from it would otherwise wait
+/// forever.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_never_gets_a_part_sends_its_readers_to_others() {
     let post = Arc::new(post());
@@ -129,7 +129,7 @@ impl Actor for Idle {
     }
 }
 
-/// With its supervisor all actors of an instance are gone, and nobody looked after that.
+/// When the supervisor dies, all actors of the instance end with it. They were once never restarted.
 #[tokio::test(start_paused = true)]
 async fn a_post_whose_supervisor_died_begins_anew() {
     let supervisors: Arc<Mutex<Vec<ActorCell>>> = Arc::default();

@@ -13,20 +13,20 @@ use weft_core::gtid::GtidPosition;
 use super::{EventStream, SourceError, StoreError, StreamFrom};
 
 pub trait Archive: Send + Sync {
-    /// What it has now.
+    /// The current listing of its files.
     fn listing(&self) -> Arc<Listing> {
         self.watch().look()
     }
-    /// The listing changes with every transaction that it gets.
+    /// Watches the listing, which changes with every archived transaction.
     fn watch(&self) -> ListingWatch;
-    /// When it got its last transaction; None: before the node started.
+    /// When the last transaction was archived, or `None` if none was since the node started.
     fn grew_at(&self) -> Option<Instant>;
-    /// A file by its number. It can be read to its end also where it is given up meanwhile.
+    /// Opens a file by its number. It can be read to its end even if it is deleted meanwhile.
     fn open(&self, number: u32) -> Result<Box<dyn ArchivedBytes>, StoreError>;
 }
 
-/// Gives copies of the listing, and never its lock: who held that and looked again would wait for ever behind a writer
-/// that came in between, and the whole node with it.
+/// Hands out snapshots of the listing, and never its lock. A caller that held the lock and took it again
+/// would deadlock with a waiting writer, and block the whole node.
 pub struct ListingWatch(watch::Receiver<Arc<Listing>>);
 
 impl ListingWatch {
@@ -38,7 +38,7 @@ impl ListingWatch {
         self.0.borrow_and_update().clone()
     }
 
-    /// Until it is another than at the last look. Cancel-safe.
+    /// Waits until the listing differs from the last snapshot. Cancel-safe.
     pub async fn changed(&mut self) {
         if self.0.changed().await.is_err() {
             std::future::pending().await
@@ -54,7 +54,7 @@ impl ListingWatch {
 
 /// The bytes of one file, as its server wrote them.
 pub trait ArchivedBytes: Send {
-    /// Fills the buffer with those from a position on. Waits for the disk.
+    /// Fills the buffer with the bytes from `position` on. It blocks on the disk.
     fn read(&mut self, position: u64, buffer: &mut [u8]) -> Result<(), StoreError>;
 }
 

@@ -1,4 +1,5 @@
-//! What a direction needs of the world to hold tables and to run statements.
+//! The ports that a direction needs to hold tables and to replicate DDL. They cover the target's held-table
+//! queues, a session that runs statements there, and the questions that the direction asks the source's node.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,16 +26,17 @@ use weft_core::time::Micros;
 
 use super::{Target, TargetError};
 
-/// The target of a direction, for all its lines. Tables have the names of there.
+/// The target of a direction, for all its queues. Tables are given by their names at the target.
 pub trait HoldingTarget: Send + Sync {
-    /// The same target under the marks of a side line.
+    /// The same target, using the marks of a held-table queue.
     fn side(&self, line: LineId) -> Arc<dyn Target>;
-    /// Shuts the sessions of the lines out, and does it in one transaction.
+    /// Splits off or joins a queue in one transaction, after fencing off the sessions of the queues involved.
     ///
     /// # Errors
-    /// `Fenced`: a line is not where it was seen. Nothing is changed then.
+    /// `Fenced` is returned if a queue is not at the expected position. Nothing is changed then.
     fn regroup(&self, regroup: Regroup) -> BoxFuture<'_, Result<(), TargetError>>;
-    /// Adds an order to a side line; and with it, to the conflict log, that the change at this SCN is skipped.
+    /// Adds an order to a held-table queue. With `skips`, it also records in the conflict log that this
+    /// change is skipped.
     fn add_order<'a>(
         &'a self,
         line: LineId,
@@ -48,7 +50,8 @@ pub trait HoldingTarget: Send + Sync {
     ) -> BoxFuture<'a, Result<u64, TargetError>>;
     /// The foreign keys of the tables in these schemas, and in all schemas that those refer to.
     fn foreign_keys(&self, schemas: BTreeSet<String>) -> BoxFuture<'_, Result<ForeignKeyGraph, TargetError>>;
-    /// How many rows the table has, up to `most`; None: it is not there. A whole schema counts as 1 if it has any table.
+    /// Counts the table's rows up to `most`, or returns `None` if it does not exist. A whole schema counts as
+    /// 1 if it has any table.
     fn count<'a>(
         &'a self,
         table: &'a TableName,
@@ -70,15 +73,15 @@ pub trait HoldingTarget: Send + Sync {
         table: &'a TableName,
         since: Micros,
     ) -> BoxFuture<'a, Result<Option<bool>, TargetError>>;
-    /// The one session in which Weft may run statements on the table; None: another one lives. It may be that of a node
-    /// that died: the server goes on with its statement.
+    /// Opens the only session in which Weft may run statements on the table. Returns `None` if another such
+    /// session exists. That may belong to a dead node, because the server finishes its statement.
     fn statements<'a>(
         &'a self,
         table: &'a TableName,
     ) -> BoxFuture<'a, Result<Option<Box<dyn StatementSession>>, TargetError>>;
 }
 
-/// A statement of the direction, for the record.
+/// A DDL statement of the direction, as it is recorded at the target.
 #[derive(Debug, Clone, Copy)]
 pub struct StatementEntry<'a> {
     pub scn: Scn,
@@ -86,15 +89,15 @@ pub struct StatementEntry<'a> {
     pub text: &'a str,
 }
 
-/// Dropping it frees the table for the next one.
+/// A session that runs DDL on one table. Dropping it releases the table for the next session.
 pub trait StatementSession: Send {
     fn record(&mut self, scn: Scn) -> BoxFuture<'_, Result<Option<StatementRecord>, TargetError>>;
-    /// Those of these that came by in this direction, or are the twins of some that did.
+    /// Returns those of the statements that this direction has handled, or whose twins it has handled.
     fn accounted(
         &mut self,
         ids: Vec<StatementId>,
     ) -> BoxFuture<'_, Result<BTreeSet<StatementId>, TargetError>>;
-    /// None: no direction is done with it.
+    /// How the statement was settled, or `None` if no direction has settled it.
     fn settled(&mut self, id: StatementId) -> BoxFuture<'_, Result<Option<SettledStatement>, TargetError>>;
     /// The server's id, and where its binlog is.
     fn position(&mut self) -> BoxFuture<'_, Result<(u32, LogPosition), TargetError>>;
@@ -104,26 +107,27 @@ pub trait StatementSession: Send {
         time: Micros,
     ) -> BoxFuture<'a, Result<TableLook, TargetError>>;
     /// # Errors
-    /// Also: the account lacks a privilege without which the server would leave objects out.
+    /// It also fails if the account lacks a privilege without which the server would hide objects.
     fn objects<'a>(
         &'a mut self,
         question: &'a ObjectQuestion,
     ) -> BoxFuture<'a, Result<ObjectLook, TargetError>>;
-    /// Waits a moment until no other session alters the table, and keeps it so for [`run`](Self::run), which is
-    /// refused if one begins to, or some seconds pass.
+    /// Waits briefly until no other session alters the table, and reserves it for [`run`](Self::run). That
+    /// call is refused if another session starts to alter the table, or after some seconds.
     fn reserve<'a>(
         &'a mut self,
         table: &'a TableName,
     ) -> BoxFuture<'a, Result<Option<StatementRefusal>, TargetError>>;
-    /// Puts on record that it is about to be run, unless the line has another epoch by now.
+    /// Records that the statement is about to run, unless the queue's epoch has changed.
     fn begin<'a>(
         &'a mut self,
         entry: StatementEntry<'a>,
         before: &'a str,
         owner: (Option<LineId>, Epoch),
     ) -> BoxFuture<'a, Result<(), TargetError>>;
-    /// Runs it with this default schema; at the time of the settings, unless that is 0. It waits for the table's lock only a moment: whoever comes behind waits too.
-    /// One that is refused is taken off the record.
+    /// Runs the statement with this default schema, and with the timestamp of the settings unless that is 0.
+    /// It waits only briefly for the table's metadata lock, because all later queries wait behind it. The
+    /// record of a refused statement is removed.
     fn run<'a>(
         &'a mut self,
         entry: StatementEntry<'a>,
@@ -140,27 +144,29 @@ pub trait StatementSession: Send {
 /// Asks the node that serves another instance.
 pub trait SourceTables: Send + Sync {
     /// # Errors
-    /// Why there is no answer, in a line.
+    /// The reason why there is no reply.
     fn objects<'a>(
         &'a self,
         instance: &'a str,
         question: &'a ObjectQuestion,
     ) -> BoxFuture<'a, Result<ObjectLook, String>>;
-    /// Has those of the source's tables copied that the target lacks, if the channel does that by itself. `are_new`: a statement
-    /// of the source has just created them. Returns the target's names of the tables that are about to be created.
+    /// Orders copies of those tables that the target lacks, if the channel copies automatically. `are_new`
+    /// says that a statement of the source has just created them. Returns the target's names of the tables
+    /// that are about to be created.
     ///
     /// # Errors
-    /// Why the order is not stored, in a line.
+    /// The reason why the order was not stored.
     fn copy_missing<'a>(
         &'a self,
         direction: &'a DirectionName,
         tables: &'a [TableName],
         are_new: bool,
     ) -> BoxFuture<'a, Result<Vec<TableName>, String>>;
-    /// Whether a migration has approved this statement, which changes these tables. The statement's origin is asked.
+    /// Whether a migration has approved this statement, which changes these tables. The statement's origin is
+    /// asked.
     ///
     /// # Errors
-    /// Why there is no answer, in a line.
+    /// The reason why there is no reply.
     fn coverage<'a>(
         &'a self,
         statement: StatementId,
@@ -170,28 +176,28 @@ pub trait SourceTables: Send + Sync {
     /// The table as the instance has it now.
     ///
     /// # Errors
-    /// Why there is no answer, in a line.
+    /// The reason why there is no reply.
     fn look<'a>(
         &'a self,
         instance: &'a str,
         table: &'a TableName,
         time: Micros,
     ) -> BoxFuture<'a, Result<TableLook, String>>;
-    /// Whose statements the instance has run on the table behind this SCN, of all that it has committed by now.
+    /// The origins of all statements that the instance has committed on the table after this SCN.
     ///
     /// # Errors
-    /// Why there is no answer, in a line.
+    /// The reason why there is no reply.
     fn altered_by<'a>(
         &'a self,
         instance: &'a str,
         table: &'a TableName,
         since: Scn,
     ) -> BoxFuture<'a, Result<Vec<InstanceId>, String>>;
-    /// What the direction's source has done about a rename of this table at the target. The first SCN is that of a row of the
-    /// source, and the second that of the rename at the target.
+    /// What the direction's source has done about a rename of this table at the target. The first SCN is that
+    /// of a row of the source, and the second that of the rename at the target.
     ///
     /// # Errors
-    /// Why there is no answer, in a line.
+    /// The reason why there is no reply.
     fn rename_progress<'a>(
         &'a self,
         direction: &'a DirectionName,
@@ -201,18 +207,19 @@ pub trait SourceTables: Send + Sync {
     /// Whether the instance's binlog shows that the table existed before this SCN.
     ///
     /// # Errors
-    /// Why there is no answer, in a line.
+    /// The reason why there is no reply.
     fn has_seen<'a>(
         &'a self,
         instance: &'a str,
         table: &'a TableName,
         scn: Scn,
     ) -> BoxFuture<'a, Result<bool, String>>;
-    /// Has the tables copied that have these names after the source's `statement`, and returns once the order is stored.
-    /// With `source_is_right`, rows that only the target has are deleted, unless an application wrote them there.
+    /// Orders copies of the tables that have these names after the source's `statement`, and returns once the
+    /// order is stored. With `source_is_right`, rows that only the target has are deleted, unless an
+    /// application wrote them there.
     ///
     /// # Errors
-    /// Why the order is not stored, in a line.
+    /// The reason why the order was not stored.
     fn order_copy<'a>(
         &'a self,
         direction: &'a DirectionName,

@@ -1,4 +1,4 @@
-//! How a node talks to other nodes.
+//! The ports through which a node reaches other nodes: streaming connections, and request-reply calls.
 
 use futures::future::BoxFuture;
 use weft_core::link::message::{FromClient, FromServer, Hello};
@@ -6,7 +6,7 @@ use weft_core::site::Member;
 
 /// Connects to other nodes.
 pub trait Peers: Send + Sync {
-    /// Connects and says hello; the answer is the first message received.
+    /// Connects and sends the hello. The server's reply is the first message received.
     fn connect(&self, address: String, hello: Hello)
     -> BoxFuture<'_, Result<Box<dyn PeerStream>, PeerError>>;
 }
@@ -16,8 +16,8 @@ pub trait PeerStream: Send {
     /// The next message. Cancel-safe.
     fn receive(&mut self) -> BoxFuture<'_, Result<FromServer, PeerError>>;
     fn send(&mut self, message: FromClient) -> BoxFuture<'_, Result<(), PeerError>>;
-    /// Bytes received so far, those of a message still under way included: a peer that sends one
-    /// long message over a slow line is not silent. 0 where nobody counts.
+    /// The bytes received so far, including those of an incomplete message. They show that a peer which sends
+    /// a long message over a slow link is alive. It is 0 if the stream does not count.
     fn bytes_received(&self) -> u64 {
         0
     }
@@ -31,26 +31,26 @@ pub enum PeerError {
     Refused(String),
 }
 
-/// A question without an answer.
+/// Why a call got no reply.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum CallError {
-    /// The node was not reached: nothing came of the question.
+    /// The node was not reached, so the request had no effect.
     #[error("{0}")]
     Unheard(String),
-    /// The node may have heard it.
+    /// The node may have received the request.
     #[error("{0}")]
     Unanswered(String),
 }
 
-/// Questions to the other nodes of the site, each with one answer.
+/// Sends requests to other nodes. Each request has one reply.
 pub trait Calls: Send + Sync {
-    /// Asks a node; its [`Answers`] answer. At most 64 MiB each way. A question may arrive twice. Dropping
-    /// the future gives up.
+    /// Sends a request, which the other node's [`Answers`] handles. The request and the reply may each have
+    /// up to 64 MiB. A request may arrive twice. Dropping the future abandons the call.
     ///
     /// # Errors
-    /// No answer came within some seconds, or the node serves none.
+    /// No reply came within some seconds, or the node accepts no calls.
     fn call<'a>(&'a self, to: &'a Member, question: Vec<u8>) -> BoxFuture<'a, Result<Vec<u8>, CallError>>;
-    /// The same where the answer may take a minute.
+    /// Like `call`, for a reply that may take up to a minute.
     fn call_patiently<'a>(
         &'a self,
         to: &'a Member,
@@ -60,7 +60,7 @@ pub trait Calls: Send + Sync {
     }
 }
 
-/// Answers the questions of other nodes.
+/// Handles the requests of other nodes.
 pub trait Answers: Send + Sync {
     fn answer(&self, question: Vec<u8>) -> BoxFuture<'_, Vec<u8>>;
 }

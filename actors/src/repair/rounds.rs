@@ -1,7 +1,9 @@
-//! Repairs some keys of a table in rounds, with a barrier between them.
+//! Repairs some keys of a table in rounds. Between two rounds, a barrier waits until all changes have arrived
+//! everywhere.
 //!
-//! If a group of keys looks the same before and after a barrier, none of its changes is in flight. It is then judged and
-//! restated. A key counts as repaired only once a later round has seen the result.
+//! If a group of keys looks the same before and after a barrier, none of its changes is in flight. The
+//! instance with the correct rows then restates them: it logs them again under a new version, so that they
+//! replicate. A key counts as repaired only once a later round has seen the result.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +22,8 @@ use crate::metrics;
 /// The size of a row as JSON up to which hundreds of rows may be held in memory together.
 const SMALL_BYTES: usize = 2 << 10;
 const ROUNDS_MAX: usize = 8;
-/// The most rows that one transaction locks. The search for rivals ends there too.
+/// The most rows that one transaction locks. It also limits the search for rivals, which are rows that share
+/// a unique value.
 const GROUP_ROWS_MAX: usize = 200;
 /// The most keys in one request to a node. The row of each may have 64 KiB.
 const REQUEST_KEYS: usize = 100;
@@ -58,7 +61,7 @@ pub struct RepairedCopy {
 pub struct RepairArgs<'a> {
     pub channel: &'a str,
     pub copies: Vec<RepairedCopy>,
-    /// The first so many instances take writes, so their rows may be the correct ones.
+    /// This many instances, at the start of `copies`, accept writes. Only their rows can be the correct ones.
     pub writers: usize,
     pub authority: Authority,
     /// If false, differences are only reported.

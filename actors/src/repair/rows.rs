@@ -1,4 +1,5 @@
-//! What a repair reads, orders and reports about rows. Nodes send each other these types as JSON.
+//! The types in which a repair describes rows: how they differ, which must be rewritten, and the result.
+//! Nodes send them to each other as JSON.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! What the node that serves an instance does for a repair: it reads rows with their versions, and restates them.
+//! The part of a repair that runs on the node that serves an instance. It reads rows with their versions, and
+//! restates correct rows, which means that it logs them again so that they replicate.
 
 use std::time::Duration;
 
@@ -17,11 +18,11 @@ const FENCE_TIMEOUT: Duration = Duration::from_secs(1);
 /// No further group is started after this time, because the node that asked gives up after some seconds.
 const RESTATE_FOR: Duration = Duration::from_secs(1);
 
-/// Reads the rows and then their versions, so that no version is older than its row. An instance without `capture` has
-/// no versions.
+/// Reads the rows and then their versions, so that no version is older than its row. An instance without
+/// `capture` has no versions.
 ///
 /// # Errors
-/// Here and below: the server fails, or capture is behind.
+/// This function and the others fail if the server fails or capture is behind.
 pub async fn look<S: RepairSession>(
     session: &mut S,
     capture: Option<&ReplicatorArgs>,

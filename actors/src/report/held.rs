@@ -1,4 +1,4 @@
-//! What a direction shows of each of its side lines.
+//! Builds the status of each held-table queue of a direction, as `weft held list` and the admin API show it.
 
 use weft_core::hold::issued::shortened;
 use weft_core::hold::line::SideLine;
@@ -18,7 +18,7 @@ pub struct HeldLine {
     pub shown: HeldStatus,
 }
 
-/// `hold`: what the line waits at; `trouble`: what else keeps it.
+/// `hold` is the change at which the queue waits. `trouble` is any other reason why it makes no progress.
 pub fn shown(of: HeldIn<'_>, line: &SideLine, hold: Option<&Hold>, trouble: Option<Reason>) -> HeldStatus {
     let outcome = |way| hold?.outcome(way, of);
     let (pass, skip) = (outcome(WayOut::Pass), outcome(WayOut::Skip));

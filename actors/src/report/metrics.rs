@@ -1,4 +1,5 @@
-//! The metrics of one direction, looked up once.
+//! The Prometheus metrics of one direction and its shards. The handles that are used often are looked up only
+//! once.
 
 use std::time::Duration;
 
@@ -55,8 +56,8 @@ impl DirectionMetrics {
         metrics
     }
 
-    /// The node does not apply the direction, or no longer. What was true when it did would be read as the lag and
-    /// the state of now, beside those of the node that has the direction.
+    /// Resets the gauges while this node does not apply the direction. Their old values would otherwise be
+    /// taken for the current lag and state, next to those of the node that does.
     pub fn rest(&self) {
         self.lag.set(f64::NAN);
         self.watermark_age.set(f64::NAN);
@@ -67,7 +68,7 @@ impl DirectionMetrics {
         self.show_phase(None);
     }
 
-    /// A counter that is there only once it counted hides its first step from whoever watches it rise.
+    /// Exports the counters at zero, because Prometheus would otherwise miss their first increment.
     fn begin_at_zero(&self) {
         for cause in [
             RetryCause::Raced,
@@ -129,7 +130,7 @@ impl DirectionMetrics {
         metrics::CHANNEL_RECOVERIES.counter(&self.borrowed()).increment(1);
     }
 
-    /// Twice a second; `now` is the node's clock.
+    /// Updates the gauges. It is called twice a second, and `now` is the node's clock.
     pub fn show(&self, status: &DirectionStatus, now: Micros) {
         self.lag.set(status.greatest_lag_us() as f64 / 1e6);
         let waiting = status.held.iter().filter(|held| held.shown.number.is_some());

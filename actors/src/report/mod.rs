@@ -1,4 +1,4 @@
-//! What a direction tells of itself.
+//! The status and the metrics that a direction publishes about itself and its held tables.
 
 pub mod held;
 pub mod metrics;

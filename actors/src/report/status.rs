@@ -1,4 +1,5 @@
-//! What a direction shows of itself. Written by its actor, but for a stall; read by the admin API.
+//! The status of a direction: its phase, position, lag and counters. The direction's actor writes it, except
+//! for the stall and the backlog, which the node adds. The admin API reads it.
 
 use std::sync::Arc;
 
@@ -11,11 +12,11 @@ use weft_core::time::Micros;
 
 use super::held::HeldLine;
 
-/// As `/v1/status` names them.
+/// The state of a direction, as `/v1/status` names it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
     Starting,
-    /// It runs, and a copy into it is not done.
+    /// The direction is running, and a copy to its target is not finished.
     Copying,
     Running,
     Paused,
@@ -29,53 +30,56 @@ impl Phase {
     }
 }
 
-/// Trouble of an instance, or of the way to it, that keeps a direction's changes away.
+/// A failure of an instance, or of the network to it, that keeps a direction's changes from arriving.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outage {
-    /// Full name.
+    /// The full name of the instance.
     pub instance: String,
-    /// None: it comes from the status of a node whose release has no codes.
+    /// It is `None` if the outage was reported by a node whose release has no stop codes.
     pub code: Option<StopCode>,
-    /// What it is, and what to do.
+    /// What has failed, and what to do.
     pub reason: String,
 }
 
-/// One direction now.
+/// The current state of one direction.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DirectionStatus {
     pub phase: Phase,
-    /// Why it is stopped or waits.
+    /// Why the direction is stopped or waiting.
     pub reason: Option<Reason>,
-    /// What it is doing, where that is no trouble: the progress of a copy, for example. Set only without a `reason`.
+    /// Information that is not a problem, such as the progress of a copy. It is set only if there is no
+    /// `reason`.
     pub note: Option<String>,
     /// The change that the direction stopped at, until it is past it.
     pub stopped_at: Option<Scn>,
     pub stop_kind: Option<StopKind>,
-    /// The source's node answers, and does not serve the pull.
+    /// The source's node is reachable, but refuses the pull.
     pub is_refused: bool,
-    /// No node of the source answers.
+    /// No node of the source's site is reachable.
     pub is_cut_off: bool,
-    /// It has waited too long for this. Written by the node, which hears what other nodes say of their databases.
+    /// The outage for which the direction has waited too long. The node writes it, from what other nodes
+    /// report about their databases.
     pub stalled_by: Option<Outage>,
-    /// Of the main line, as the lag is.
+    /// The watermark of the main queue. The lag is also that of the main queue.
     pub watermark: Option<Scn>,
-    /// Time up to which the changes of all origins that the direction brings are applied: the source time
-    /// of the watermark, or what the source passes on has come less far.
+    /// The time up to which the changes of all origins are applied. It is the source time of the watermark,
+    /// or earlier if the changes that the source relays lag behind.
     pub passed_time: Micros,
     pub lag_us: u64,
     pub lag_bytes: u64,
-    /// Of these, what was not received yet.
+    /// The part of `lag_bytes` that has not been received yet.
     pub behind_bytes: u64,
-    /// The whole backlog, also while nothing is pulled; None if it is unknown. The node writes it, because it hears
-    /// where the source is.
+    /// The whole backlog, even while nothing is pulled, or `None` if it is unknown. The node writes it,
+    /// because it learns the source's position from other nodes.
     pub backlog_bytes: Option<u64>,
-    /// When the watermark moved last, by the node's clock; at first, when the direction began.
+    /// When the watermark last moved, by the node's clock. Initially it is the time at which the direction
+    /// started.
     pub watermark_moved: Micros,
     pub transactions_applied: u64,
     pub rows_applied: u64,
     pub rows_skipped: u64,
     pub conflicts: u64,
-    /// The side lines.
+    /// The held-table queues.
     pub held: Vec<HeldLine>,
     pub extent: DirectionExtent,
 }
@@ -83,11 +87,12 @@ pub struct DirectionStatus {
 /// What the instance's [progress reports](crate::node::progress) need to know of a direction.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct DirectionExtent {
-    /// Of the target's server at the last recovery.
+    /// The id of the target's server at the last recovery.
     pub server_id: u32,
-    /// The main line's watermark, and the newest SCN that may have been applied. None: it has not run since the recovery.
+    /// The main queue's watermark, and the newest SCN that may have been applied. It is `None` until the
+    /// queue has run after a recovery.
     pub bounds: Option<(Scn, Scn)>,
-    /// Where each side line began. Unlike `held`, this is complete before the main line moves on.
+    /// Where each held-table queue began. Unlike `held`, this is complete before the main queue advances.
     pub parted: Vec<(LineId, Scn)>,
     pub is_copying: bool,
     /// The reports in the source's last heartbeat that had any.
@@ -95,7 +100,8 @@ pub struct DirectionExtent {
 }
 
 impl DirectionStatus {
-    /// What it stands still for, unless it has a cause of its own.
+    /// The outage that stalls the direction, unless the direction is paused or stopped for a reason of its
+    /// own.
     pub fn stall(&self) -> Option<&Outage> {
         self.stalled_by.as_ref().filter(|_| !matches!(self.phase, Phase::Paused | Phase::Stopped))
     }
@@ -105,27 +111,27 @@ impl DirectionStatus {
         self.reason.as_ref().is_some_and(Reason::is_gap)
     }
 
-    /// As people and their scripts are told. The actor of a stalled direction runs on.
+    /// The phase that users see. A stalled direction is shown as stopped, although its actor keeps running.
     pub fn shown_phase(&self) -> Phase {
         if self.stall().is_some() { Phase::Stopped } else { self.phase }
     }
 
-    /// Of all its lines.
+    /// The lowest watermark of all its queues.
     pub fn lowest_watermark(&self) -> Option<Scn> {
         self.watermark.map(|main| self.held.iter().map(|held| held.watermark).fold(main, Scn::min))
     }
 
-    /// Of all its lines.
+    /// The greatest lag of all its queues.
     pub fn greatest_lag_us(&self) -> u64 {
         self.held.iter().map(|held| held.lag_us).fold(self.lag_us, u64::max)
     }
 
-    /// Whether the table, by the source's name, is in a side line.
+    /// Whether the table, by its name at the source, is in a held-table queue.
     pub fn holds(&self, table: &TableName) -> bool {
         SideLines(self.held.iter().map(|held| held.line.clone()).collect()).owner(table).is_some()
     }
 
-    /// Everything up to there is applied.
+    /// Records that everything up to `watermark` is applied.
     pub fn passed(&mut self, watermark: Scn, now: Micros) {
         if self.watermark != Some(watermark) {
             self.watermark_moved = now;

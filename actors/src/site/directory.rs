@@ -1,15 +1,15 @@
-//! Where the members are.
+//! Tracks the peer address of each member of the site's Raft group.
 
 use std::collections::BTreeMap;
 
 use weft_core::site::{Member, NodeId};
 
-/// The newest that is known of each node's address: what the configuration says, until the group agrees
-/// on something else or the node itself says where it is.
+/// The newest known address of each node. It comes from the configuration, until the group agrees on another
+/// or the node itself reports one.
 #[derive(Debug)]
 pub(super) struct Directory {
     known: BTreeMap<NodeId, Member>,
-    /// What the group agreed on last; None: nothing was seen yet.
+    /// The members that the group last agreed on, or `None` if none were seen yet.
     agreed: Option<BTreeMap<NodeId, Member>>,
 }
 
@@ -18,7 +18,7 @@ impl Directory {
         Directory { known: listed.iter().map(|member| (member.id(), member.clone())).collect(), agreed: None }
     }
 
-    /// The group's members, as agreed.
+    /// Records the members that the group has agreed on.
     pub(super) fn agree<'a>(&mut self, members: impl Iterator<Item = (&'a NodeId, &'a Member)>) {
         let members: BTreeMap<NodeId, Member> = members.map(|(id, member)| (*id, member.clone())).collect();
         if members.is_empty() || self.agreed.as_ref() == Some(&members) {
@@ -37,7 +37,7 @@ impl Directory {
         self.agreed = Some(members);
     }
 
-    /// The node says so itself.
+    /// Records the address that a node has reported for itself.
     pub(super) fn says(&mut self, member: &Member) {
         self.known.insert(member.id(), member.clone());
     }

@@ -1,4 +1,6 @@
-//! A node's part in the group of its site.
+//! [`Group`], a node's handle to the Raft group of its site. This file starts and stops Raft, and exposes the
+//! agreed state and the node's lease. The submodules handle joining, commands, membership changes, elections
+//! and planning.
 
 pub(super) mod coordinator;
 mod join;
@@ -31,30 +33,30 @@ use crate::ports::{Answers, Calls, StoreError};
 use crate::task;
 use coordinator::GatherFacts;
 
-/// Name of the value on disk that says which group the node is in.
+/// The name of the stored value that holds the id of the node's group.
 pub(super) const GROUP: &str = "group";
-/// A snapshot replaces so many entries; some are kept for members that are only a little behind.
+/// A snapshot is taken after this many entries. Some entries are kept for members that lag only a little.
 const ENTRIES_A_SNAPSHOT: u64 = 1000;
 const ENTRIES_KEPT: u64 = 200;
-/// How long a stop waits for a write to the disk: one that is full takes none.
+/// How long a stop waits for a pending write, which never finishes on a full disk.
 const STOP_MAX: Duration = Duration::from_secs(1);
 
-/// What a node brings to its site's group.
+/// The arguments with which a node joins its site's group.
 pub struct GroupArgs {
     pub site: String,
     /// The node itself, with the address that others are to use.
     pub node: Member,
     /// All nodes of the site, as the configuration names them.
     pub members: Vec<Member>,
-    /// For a node that comes to join others which its configuration does not name: those of the site that are heard
-    /// of by now. It founds no group.
+    /// It is set for a node that joins nodes which its configuration does not name, and returns those known
+    /// from gossip. Such a node never bootstraps a group.
     pub heard_of: Option<HeardOf>,
     pub disk: Arc<dyn RaftDisk>,
     pub calls: Arc<dyn Calls>,
     pub timing: Timing,
 }
 
-/// Says which nodes of a site are heard of.
+/// Returns the site's nodes that are known from gossip.
 pub type HeardOf = Arc<dyn Fn() -> Vec<Member> + Send + Sync>;
 
 /// The node cannot take part in its site's group.
@@ -71,17 +73,17 @@ pub enum GroupError {
 pub struct GroupView {
     /// Name of the leader that this node is in touch with.
     pub leader: Option<String>,
-    /// It rises with every election.
+    /// The Raft term, which increases with every election.
     pub term: u64,
     pub is_leader: bool,
-    /// This node was removed from its site: it does nothing, until a configuration names it again.
+    /// This node was removed from its site. It is idle until a configuration names it again.
     pub is_removed: bool,
     /// Why the group cannot let this node in, and what to do.
     pub lost_majority: Option<String>,
     pub members: Vec<Member>,
 }
 
-/// A node's part in the group of its site. Clones are the same part. It runs until [`Group::stop`].
+/// A node's handle to the Raft group of its site. Clones share it, and it runs until [`Group::stop`].
 #[derive(Clone)]
 pub struct Group(pub(super) Arc<Inner>);
 
@@ -94,7 +96,7 @@ pub(super) struct Inner {
     pub(super) lease: watch::Sender<bool>,
     /// Held while the leader changes the members: one change at a time.
     pub(super) changes: AsyncMutex<()>,
-    /// What the leader plans with, once it may.
+    /// Collects the facts for planning. It is set by [`Group::coordinate`].
     pub(super) gather: OnceLock<GatherFacts>,
     /// The last entry that the node found in its log when it started.
     inherited: Option<LogId>,
@@ -102,11 +104,11 @@ pub(super) struct Inner {
 }
 
 impl Group {
-    /// Takes part in the group. A node without a past finds or founds it in the background, as the others
-    /// come up; until then it has no lease.
+    /// Starts Raft. A node without Raft state joins or bootstraps the group in the background, as the other
+    /// nodes come up. Until then it has no lease.
     ///
     /// # Errors
-    /// What is on disk cannot be used.
+    /// The Raft state on disk cannot be used.
     pub async fn start(args: GroupArgs) -> Result<Group, GroupError> {
         let GroupArgs { site, node, members, heard_of, disk, calls, timing } = args;
         let (machine, state) = Machine::open(disk.clone())?;
@@ -140,13 +142,14 @@ impl Group {
             None if has_past => return Err(unusable(&"it contains no group id")),
             Some(_) | None => started.spawn(join::find_group(started.clone(), heard_of)),
         }
-        // One that leads alone needs nobody to learn what was agreed, and chooses its configuration by that.
+        // A sole member can recover the agreed state alone. It waits for that, because it chooses its
+        // configuration from it.
         let leads_alone =
             |seen: &RaftMetrics| is_leader(seen) && seen.membership_config.voter_ids().eq([seen.id]);
         let mut metrics = started.0.raft.metrics();
         let recalled = metrics.wait_for(|seen| !leads_alone(seen) || started.knows_its_past(seen));
         let seen = recalled.await.map_err(|cause| unusable(&cause))?.clone();
-        // Who looks right away is not to take a member of a group for a node alone.
+        // The view is published before returning, so that a member of a group never appears to be alone.
         watching::publish(&started, &seen, started.refresh(&seen));
         started.spawn(watching::watch(started.clone()));
         started.spawn(watching::stand(started.clone()));
@@ -154,7 +157,7 @@ impl Group {
         Ok(started)
     }
 
-    /// What was agreed, as far as this node knows; to be acted on only with a lease.
+    /// The agreed state, as far as this node knows it. Act on it only with a lease.
     pub fn state(&self) -> watch::Receiver<Arc<SiteState>> {
         self.0.state.clone()
     }
@@ -163,14 +166,14 @@ impl Group {
         self.0.view.subscribe()
     }
 
-    /// Whether this node may act on what was agreed: it is in touch with a majority, itself or by the
-    /// leader. Turns false in time even if nothing else happens; a process that was stopped asks
-    /// [`Group::has_lease`] first.
+    /// Whether this node may act on the agreed state, because it is in contact with a majority, directly or
+    /// through the leader. It turns false by itself when the lease expires. It may be outdated after the
+    /// process was suspended, so check [`Group::has_lease`] before acting.
     pub fn lease(&self) -> watch::Receiver<bool> {
         self.0.lease.subscribe()
     }
 
-    /// The same, by the clock as it is now.
+    /// Whether the node has a lease, by the current time.
     pub fn has_lease(&self) -> bool {
         self.refresh(&self.0.raft.metrics().borrow())
     }
@@ -185,20 +188,20 @@ impl Group {
         members.nodes().filter_map(silent).collect()
     }
 
-    /// Leaves off without a word to the others; the lease ends at once. What is served must have been
-    /// handed over before.
+    /// Stops without notifying the other nodes. The lease ends at once, so hand over all instances first.
     pub async fn stop(&self) {
         let mut tasks = std::mem::take(&mut *self.0.tasks.lock().unwrap_or_else(PoisonError::into_inner));
         tasks.shutdown().await;
         self.0.shared.contacts().give_up();
-        // Ends only with an error that the core's task had before. What it still waits to write, it has told nobody.
+        // This can only report an earlier error of the Raft task. Nothing that is still unwritten was
+        // acknowledged.
         let _ = timeout(STOP_MAX, self.0.raft.shutdown()).await;
         self.0.shared.contacts().give_up();
         self.0.lease.send_replace(false);
         self.0.view.send_modify(|view| (view.leader, view.is_leader) = (None, false));
     }
 
-    /// The leader says whether this node belongs to the site.
+    /// Records the leader's reply on whether this node belongs to the site.
     pub(super) fn is_wanted(&self, wanted: bool) {
         let Shared { site, own, .. } = self.0.shared.as_ref();
         let changed =
@@ -215,7 +218,8 @@ impl Group {
         task::spawn_in(&mut self.0.tasks.lock().unwrap_or_else(PoisonError::into_inner), task);
     }
 
-    /// A leader that is restarted leads on in its term, and has yet to find out that its last entries were agreed.
+    /// A restarted leader continues in its term, but does not know at first that its last entries were
+    /// committed.
     fn knows_its_past(&self, metrics: &RaftMetrics) -> bool {
         metrics.last_applied >= self.0.inherited
     }
@@ -237,7 +241,7 @@ impl Group {
     }
 }
 
-/// What a removed node says, and what to do.
+/// The message of a removed node, with the advice for the operator.
 pub fn removed_line(site: &str, node: &str) -> String {
     format!(
         "node {node} was removed from site {site} and is idle: stop it permanently, or add it to the \
@@ -252,8 +256,8 @@ pub(super) fn is_leader(metrics: &RaftMetrics) -> bool {
 fn config(site: &str, timing: Timing) -> Config {
     let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     let loyalty = ms(timing.loyalty);
-    // Also how long openraft waits for a vote, and whoever is asked for one writes it to its disk first. Two that
-    // stand at once do no harm: of one term's votes, the one for the greater node wins.
+    // This is also how long openraft waits for a vote, which the voter first writes to its disk. Two
+    // simultaneous candidates do no harm, because within one term the vote for the greater node id wins.
     let election_timeout_min = loyalty - 10;
     Config {
         cluster_name: site.to_owned(),
@@ -263,7 +267,8 @@ fn config(site: &str, timing: Timing) -> Config {
         install_snapshot_timeout: 5000,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(ENTRIES_A_SNAPSHOT),
         max_in_snapshot_log_to_keep: ENTRIES_KEPT,
-        // Not before others say that they hear no leader either: see `watch::stand`.
+        // Elections are enabled only while the others hear no leader either. The module `watching` checks
+        // that.
         enable_elect: false,
         ..Config::default()
     }

@@ -1,4 +1,4 @@
-//! The group's log and this node's votes, on its disk.
+//! Stores the Raft log and this node's vote on its disk, as openraft's log storage.
 
 use std::fmt::Debug;
 use std::ops::{Bound, RangeBounds};
@@ -21,7 +21,7 @@ const COMMITTED: &str = "committed";
 const PURGED: &str = "purged";
 /// The wait before a write that failed is tried again.
 const WRITE_AGAIN_AFTER: Duration = Duration::from_secs(1);
-/// Of so many tries that fail one is told: the log may be on the same disk.
+/// Only one in this many failed writes is logged, because the log file may be on the same disk.
 const TOLD_EVERY: u64 = 60;
 
 #[derive(Clone)]
@@ -39,8 +39,8 @@ impl Log {
     }
 }
 
-/// Makes a change durable, however long the disk refuses: until then this node says nothing that hangs on
-/// it, and to the others it is one that does not answer.
+/// Makes a change durable, and retries for as long as the disk fails. Meanwhile the node acknowledges nothing
+/// that depends on the change, so it looks unresponsive to the others.
 pub(super) async fn persist(disk: &Arc<dyn RaftDisk>, change: DiskChange) {
     let change = Arc::new(change);
     for failed in 0_u64.. {
@@ -59,7 +59,7 @@ pub(super) async fn persist(disk: &Arc<dyn RaftDisk>, change: DiskChange) {
     }
 }
 
-/// Makes a change that nothing hangs on: a disk that refuses holds nobody up.
+/// Tries once to write a change on which nothing depends, so that a failing disk blocks nothing.
 pub(super) async fn attempt(disk: &Arc<dyn RaftDisk>, change: DiskChange) {
     let disk = disk.clone();
     if let Ok(Err(cause)) = offload(move || disk.write(&change)).await {
@@ -132,7 +132,8 @@ impl RaftLogStorage<Types> for Log {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
-        // Only so that a restarted node knows sooner what was agreed. The group waits for this at every entry.
+        // This only lets a restarted node learn the agreed state sooner. It need not be durable, and every
+        // entry waits for it.
         let values = vec![(COMMITTED, json(&committed))];
         attempt(&self.disk, DiskChange { values, may_be_lost: true, ..DiskChange::default() }).await;
         Ok(())

@@ -1,4 +1,5 @@
-//! Applies what was agreed to the site's state.
+//! The Raft state machine of a site. It applies committed commands to the site's shared state, and saves and
+//! installs snapshots.
 
 use std::io::Cursor;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use crate::ports::StoreError;
 
 const SNAPSHOT: &str = "snapshot";
 
-/// The state in memory; after a restart it is made of the snapshot and the entries after it.
+/// The state is kept in memory. After a restart it is rebuilt from the snapshot and the later entries.
 pub(super) struct Machine {
     disk: Arc<dyn RaftDisk>,
     applied: Option<LogId>,
@@ -33,7 +34,7 @@ struct Saved {
 }
 
 impl Machine {
-    /// The machine, and its state after each change.
+    /// Returns the state machine, and a receiver that sees its state after each change.
     ///
     /// # Errors
     /// The snapshot cannot be read.
@@ -92,7 +93,8 @@ impl RaftStateMachine<Types> for Machine {
                 }
             });
         }
-        // Makes it durable that this was agreed: restarted without its founding, the node would follow another group.
+        // This syncs the commit index. A node that restarted without its bootstrap id could follow another
+        // group.
         if state.founding != self.state.borrow().founding {
             attempt(&self.disk, DiskChange::default()).await;
         }

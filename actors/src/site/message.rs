@@ -1,4 +1,4 @@
-//! What members of a group ask each other, as JSON.
+//! The requests and replies that the nodes of a site's Raft group exchange, as JSON.
 
 use std::time::Duration;
 
@@ -15,9 +15,9 @@ use super::Types;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Question {
-    /// The asking node's group; None: it is in none yet.
+    /// The sender's group, or `None` if it has not joined one yet.
     pub(super) group: Option<GroupId>,
-    /// None: it does not know it yet.
+    /// The bootstrap id of that group, or `None` if the sender does not know it yet.
     #[serde(default)]
     pub(super) founding: Option<Founding>,
     pub(super) request: Request,
@@ -31,31 +31,32 @@ pub(super) enum Request {
     Snapshot(InstallSnapshotRequest<Types>),
     /// From a candidate.
     Vote(VoteRequest<NodeId>),
-    /// From a node that does not hear a leader and would become a candidate: does this one hear one?
+    /// From a node that hears no leader and wants to start an election. It asks whether the receiver hears
+    /// one.
     Led,
-    /// From a node without a past, which says what its configuration names.
+    /// From a node without Raft state. It asks whether the receiver is new too, or is in a group.
     Standing { asks: NodeId },
     /// To the leader.
     Order(Order),
 }
 
-/// What only the leader can do.
+/// A request that only the leader can carry out.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) enum Order {
     Propose(SiteCommand),
-    /// The state, with all that was agreed before the question.
+    /// Returns the state, including everything that was agreed before the request.
     Read,
-    /// A node without a past asks to be taken in.
+    /// A node without Raft state asks to join.
     Admit(Member),
-    /// A member says where it is; the leader says whether it still is one.
+    /// A member reports its address, and the leader replies whether it is still a member.
     Present(Member),
-    /// Why nodes that were removed are members still.
+    /// Asks why removed nodes are still members.
     WhatKeepsRemoved,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Answer {
-    /// `stamp`: this node's own time, for its lease.
+    /// `stamp` is the time on the replying node's clock, from which its lease is granted.
     Append {
         answer: AppendEntriesResponse<NodeId>,
         stamp: Duration,
@@ -67,7 +68,7 @@ pub(super) enum Answer {
     Verdict(CommandVerdict),
     State(SiteState),
     Admitted(GroupId),
-    /// None: no removed node is a member.
+    /// It is `None` if no removed node is still a member.
     KeepsRemoved(Option<String>),
     Done,
     Declined(Declined),
@@ -85,13 +86,13 @@ pub(super) enum Declined {
     OtherGroup,
     #[error("it is not the leader")]
     NotLeader { leader: Option<Member> },
-    /// Ask again.
+    /// A temporary failure. The sender should retry.
     #[error("{0}")]
     Busy(String),
     /// The asking node was removed from the site, and may only be a member once a configuration names it again.
     #[error("it was removed from the site")]
     Removed,
-    /// Asking again does not help.
+    /// A permanent failure.
     #[error("{0}")]
     Never(String),
 }

@@ -1,10 +1,10 @@
-//! The Raft group of a site: its nodes agree on one [`SiteState`](weft_core::site::SiteState), and the
-//! leader plans who serves which instance.
+//! The Raft group of a site. Its nodes agree on one [`SiteState`](weft_core::site::SiteState), and the leader
+//! decides which node serves each instance.
 //!
-//! [`Group`] is all that others see; openraft stays behind it. Members talk through the port
-//! [`Calls`](crate::ports::Calls) and keep their log on a [`RaftDisk`]. What was agreed may be acted on
-//! while [`Group::has_lease`]: a node that is cut off, or was stopped, loses its lease before the leader
-//! gives its work to another.
+//! [`Group`] is the whole public interface, and hides openraft. Members communicate through the port
+//! [`Calls`](crate::ports::Calls), and keep their log on a [`RaftDisk`]. A node may act on the agreed state
+//! only while [`Group::has_lease`] is true. A node that is cut off or suspended loses its lease before the
+//! leader gives its work to another node.
 
 mod directory;
 mod group;
@@ -29,7 +29,7 @@ use std::io::Cursor;
 use weft_core::site::{CommandVerdict, Member, NodeId, SiteCommand};
 
 openraft::declare_raft_types!(
-    /// What the group is made of.
+    /// The types with which openraft is configured.
     pub(crate) Types:
         D = SiteCommand,
         R = CommandVerdict,

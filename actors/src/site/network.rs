@@ -1,4 +1,4 @@
-//! Carries what openraft asks of other members.
+//! Sends openraft's messages to the other members of the site, and adds the lease grants to its appends.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use super::message::{Answer, Request};
 use super::shared::{AskError, Shared};
 use crate::task;
 
-/// How long an append's answer is worth something: later the lease that it would give is over.
+/// The timeout of an append. The lease from a later reply would already have expired.
 const APPEND_MAX: Duration = Duration::from_secs(1);
 const VOTE_MAX: Duration = Duration::from_secs(1);
 const SNAPSHOT_MAX: Duration = Duration::from_secs(5);
@@ -26,7 +26,7 @@ pub(super) struct Network(pub(super) Arc<Shared>);
 pub(super) struct Client {
     shared: Arc<Shared>,
     to: NodeId,
-    /// As the group agreed on it; where it is now, the directory may know better.
+    /// The member as the group agreed on it. The directory may have a newer address.
     agreed: Member,
 }
 
@@ -117,7 +117,7 @@ impl RaftNetwork<Types> for Client {
         }
     }
 
-    /// How long a node that cannot be reached is left alone.
+    /// The pause before an unreachable node is tried again.
     fn backoff(&self) -> Backoff {
         Backoff::new(std::iter::repeat(self.shared.timing.heartbeat))
     }

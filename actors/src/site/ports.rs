@@ -1,4 +1,4 @@
-//! Where a node keeps its part of the group's log.
+//! The port to the disk on which a node keeps its Raft log, its vote and its snapshot.
 
 use std::ops::Range;
 
@@ -9,7 +9,7 @@ pub const BEGIN_LOG_ANEW: &str = "delete the file raft in the node's data direct
      from the other nodes of its site; if the site has no other nodes, also pause again whatever was \
      paused, and repeat the changes made with `weft apply`";
 
-/// A few values by name, and the entries of a log by index. Small: thousands of entries at most.
+/// Stores a few values by name, and log entries by index. There are at most a few thousand entries.
 pub trait RaftDisk: Send + Sync {
     /// The value stored last under this name.
     fn value(&self, name: &str) -> Result<Option<Vec<u8>>, StoreError>;
@@ -17,20 +17,20 @@ pub trait RaftDisk: Send + Sync {
     fn entries(&self, indexes: Range<u64>) -> Result<Vec<Vec<u8>>, StoreError>;
     /// The entry with the greatest index.
     fn last_entry(&self) -> Result<Option<Vec<u8>>, StoreError>;
-    /// Carries out all of the change or nothing; durable when it returns, unless it says that it need not be. One
+    /// Writes a change atomically. It is durable on return, unless `may_be_lost` is set. Only one write runs
     /// at a time.
     fn write(&self, change: &DiskChange) -> Result<(), StoreError>;
 }
 
-/// What changes together.
+/// One atomic write.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DiskChange {
     /// Names and their new values.
     pub values: Vec<(&'static str, Vec<u8>)>,
-    /// Indexes of entries that go, before `entries` come.
+    /// The indexes of the entries to remove before `entries` are added.
     pub remove: Range<u64>,
-    /// By index.
+    /// The entries to add, with their indexes.
     pub entries: Vec<(u64, Vec<u8>)>,
-    /// It need not wait for the disk: it may be lost with the process, until the next change that may not.
+    /// The change need not be synced. A crash may lose it, until the next change that is synced.
     pub may_be_lost: bool,
 }

@@ -1,4 +1,5 @@
-//! What the parts of a group's node share: who it is, whom it heard, and how it asks.
+//! The state that all of a node's Raft components share: its identity, its contacts and leases, the members'
+//! addresses, and the client for requests to them.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -17,10 +18,10 @@ use crate::ports::{CallError, Calls};
 pub(super) struct Shared {
     pub(super) site: String,
     pub(super) own: Member,
-    /// The nodes of the site that the configuration names, the own one among them.
+    /// The nodes of the site that the configuration names, including this one.
     pub(super) listed: Vec<Member>,
     pub(super) timing: Timing,
-    /// Something changed that the lease may hang on.
+    /// Notified when something has changed that may affect the lease.
     pub(super) touched: Notify,
     calls: Arc<dyn Calls>,
     started: Instant,
@@ -31,7 +32,7 @@ pub(super) struct Shared {
     new_beside: Mutex<BTreeSet<NodeId>>,
 }
 
-/// A question without an answer.
+/// Why a request to another member failed.
 #[derive(Debug, Clone, thiserror::Error)]
 pub(super) enum AskError {
     #[error(transparent)]
@@ -72,7 +73,7 @@ impl Shared {
         }
     }
 
-    /// This node's time: since it started.
+    /// The time since this node started, which is the clock for leases.
     pub(super) fn now(&self) -> Duration {
         self.started.elapsed()
     }
@@ -85,28 +86,28 @@ impl Shared {
         self.directory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The nodes that were without a past when they asked this one, since it started.
+    /// The nodes that had no Raft state when they contacted this one, since it started.
     pub(super) fn new_beside(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
         self.new_beside.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The group that this node is in; None: it is in none yet, and must not vote or hold entries.
+    /// The group that this node is in. While it is `None`, the node must not vote or accept entries.
     pub(super) fn group(&self) -> Option<GroupId> {
         self.group.get().copied()
     }
 
-    /// Which founding its group goes back to; None: it does not know yet.
+    /// The bootstrap id of the node's group, or `None` if it is not known yet.
     pub(super) fn founding(&self) -> Option<Founding> {
         self.state.borrow().founding
     }
 
-    /// From now on it is a member.
+    /// Makes this node a member of the group.
     pub(super) fn enter(&self, group: GroupId) {
         let entered = *self.group.get_or_init(|| group);
         assert_eq!(entered, group, "a node enters one group in its life");
     }
 
-    /// Where the node is, as far as is known.
+    /// The node with its newest known address.
     pub(super) fn member(&self, id: NodeId) -> Option<Member> {
         self.directory().find(id)
     }

@@ -1,25 +1,24 @@
-//! How fast a group notices and acts.
+//! The timeouts of a site's Raft group. They determine how quickly a failed node is detected and replaced.
 
 use std::time::Duration;
 
-/// The times of a group; the same on all its nodes.
+/// These values must be the same on all nodes of a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timing {
-    /// The leader speaks at least every one and a half of these.
+    /// The leader sends a message at least once in one and a half of these intervals.
     pub heartbeat: Duration,
-    /// A node that heard a leader votes for no other within this time. An election begins when as much
-    /// again, or up to 10 ms less, has passed.
+    /// A node that has heard a leader votes for no other node within this time. An election starts after
+    /// twice this time, or up to 10 ms earlier.
     pub loyalty: Duration,
-    /// How long a node may act on what was agreed without hearing that it still stands.
+    /// How long a node may act on the agreed state without a confirmation.
     pub lease: Duration,
-    /// A node that was silent for so long is dead for the leader. Longer than `lease`.
+    /// The leader considers a node dead after this much silence. It must be longer than `lease`.
     pub dead_after: Duration,
-    /// The leader looks at what to plan at least so often.
+    /// The leader plans at least this often.
     pub plan_every: Duration,
     /// How long a command or a read waits for a leader.
     pub order_max: Duration,
-    /// How long new nodes wait for the others that the configuration names, before a majority of them
-    /// founds the group.
+    /// How long new nodes wait for all configured nodes, before a majority of them bootstraps the group.
     pub patience: Duration,
 }
 
@@ -38,9 +37,9 @@ impl Default for Timing {
 }
 
 impl Timing {
-    /// How long a new leader plans nothing: until the leases from before its election are over. They
-    /// were given when a majority still heard the leader before, and no vote was cast within the time of
-    /// loyalty after that.
+    /// How long a new leader waits before it plans, so that the leases from before its election have expired.
+    /// Those were granted while a majority still heard the previous leader, and no vote was cast within
+    /// `loyalty` after that.
     pub fn settle(&self) -> Duration {
         self.lease.saturating_sub(self.loyalty) + self.heartbeat
     }

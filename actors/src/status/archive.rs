@@ -1,4 +1,4 @@
-//! What a node says of its archive of an instance's binlog, and of who reads it.
+//! The part of `GET /v1/status` that describes a node's binlog archive and the clients that read it.
 
 use serde::{Deserialize, Serialize};
 use weft_core::stop::StopCode;

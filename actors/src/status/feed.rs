@@ -1,11 +1,11 @@
-//! What nodes say of feeds.
+//! The part of `GET /v1/status` that describes feeds, their sinks and their readers.
 
 use serde::{Deserialize, Serialize};
 use weft_core::stop::StopCode;
 
 use super::ChannelState;
 
-/// Of each node so many readers are listed: those that are furthest behind.
+/// The most readers that are listed for each node. Those with the greatest lag are chosen.
 pub const READERS_LISTED_MAX: usize = 50;
 
 /// One feed.
@@ -71,7 +71,7 @@ pub struct ReaderStatus {
 }
 
 impl FeedStatus {
-    /// Takes in what another node says of the same feed.
+    /// Merges another node's status of the same feed into this one.
     pub fn join(&mut self, mut other: FeedStatus) {
         if self.node.is_none() && other.node.is_some() {
             std::mem::swap(self, &mut other);

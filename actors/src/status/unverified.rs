@@ -1,4 +1,5 @@
-//! Tables that Weft cannot vouch for: those that it must still compare, and those that are known to differ.
+//! The part of `GET /v1/status` that lists the tables that must still be compared, and those that are known
+//! to differ.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! An event buffer in memory.
+//! An in-memory event buffer for tests and the simulator. It can simulate a full disk and a power failure.
 
 use std::sync::{Arc, Mutex, MutexGuard, mpsc};
 
@@ -42,7 +42,7 @@ struct BufferContent {
     kept_after: Scn,
     catalog: Vec<Arc<CatalogEntry>>,
     is_disk_full: bool,
-    /// What was taken before anybody knew that.
+    /// A frame that was accepted before the disk turned out to be full.
     waiting: Option<Bytes>,
 }
 
@@ -81,14 +81,14 @@ impl ModelBuffer {
         self.held().kept_after
     }
 
-    /// The disk has not stored so many of the last frames, whatever it said.
+    /// Makes this many of the last frames not durable, although they were synced.
     pub fn forget_syncs(&self, frames: usize) {
         let mut held = self.held();
         held.synced = held.synced.min(held.frames.len().saturating_sub(frames));
     }
 
-    /// The machine loses its power: of the frames since the last sync, only so many are left as `kept` says,
-    /// given how many there were.
+    /// Simulates a power failure. `kept` gets the number of frames since the last sync, and returns how many
+    /// of them survive.
     pub fn lose_power(&self, kept: impl FnOnce(usize) -> usize) {
         let mut held = self.held();
         let left = held.synced + kept(held.frames.len() - held.synced);
@@ -104,7 +104,8 @@ impl ModelBuffer {
         held.newest = last.or(held.oldest.filter(|oldest| *oldest > Scn::ZERO));
     }
 
-    /// A full disk is found out only when what waits is written: one more transaction is taken, and shown once there is room.
+    /// A full disk is noticed only at the deferred write. One more transaction is accepted, and becomes
+    /// visible once there is space.
     pub fn set_disk_full(&self, is_full: bool) {
         let mut held = self.held();
         held.is_disk_full = is_full;
@@ -139,7 +140,7 @@ impl EventBuffer for ModelBuffer {
     fn append_frame(&self, frame: &[u8]) -> Result<(), BufferError> {
         let prefix = frame::verify(frame).map_err(damaged)?;
         let mut held = self.held();
-        // A transaction that begins takes the parts of one back that did not end.
+        // A new transaction discards the parts of an unfinished one.
         if prefix.begins() {
             let whole = held.whole;
             held.frames.truncate(whole);

@@ -1,4 +1,4 @@
-//! A made-up binlog, and a capture of it that stamps as the real one does.
+//! A synthetic binlog for tests, and a capture of it that assigns versions as the real one does.
 
 use bytes::Bytes;
 use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem};
@@ -63,7 +63,7 @@ impl Logged {
     }
 }
 
-/// Captures what of the binlog is not in the buffer.
+/// Captures the transactions that are not in the buffer yet.
 pub fn capture(args: &ReplicatorArgs, log: &[Logged]) {
     let newest = args.buffer.newest().unwrap_or(Scn::ZERO);
     log.iter().filter(|logged| logged.scn() > newest).for_each(|logged| capture_one(args, logged, true));

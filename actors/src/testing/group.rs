@@ -1,4 +1,4 @@
-//! The nodes of a site in one process: disks in memory, and wires between them that can be cut.
+//! In-memory disks and a partitionable network for testing a site's Raft group in one process.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
@@ -12,7 +12,7 @@ use weft_core::site::Member;
 use crate::ports::{Answers, CallError, Calls, StoreError};
 use crate::site::{DiskChange, RaftDisk};
 
-/// What a message takes.
+/// The latency of a message.
 const ON_THE_WAY: Duration = Duration::from_millis(1);
 
 /// Clones share the content.
@@ -29,12 +29,12 @@ struct GroupDisk {
 }
 
 impl ModelRaftDisk {
-    /// It takes nothing more.
+    /// Makes the disk full.
     pub fn fill(&self) {
         self.held().is_full = true;
     }
 
-    /// What the next process finds: all that may be lost is.
+    /// Returns the disk as it is after a crash, without the changes that were not synced.
     pub fn reopened(self) -> ModelRaftDisk {
         let durable = self.held().durable.clone();
         self.held().values = durable;

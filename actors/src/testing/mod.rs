@@ -1,4 +1,4 @@
-//! In-memory models of the ports, for tests here and in the other packages.
+//! In-memory implementations of the ports, for the tests of this crate and others, and for the simulator.
 
 pub mod buffer;
 pub mod captured;

@@ -1,4 +1,5 @@
-//! The nodes of one site, in one process and without sockets: each captures an instance or follows.
+//! A test fixture for the nodes of one site, in one process and without sockets. Each node captures an
+//! instance or follows the node that does.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};

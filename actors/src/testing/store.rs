@@ -1,4 +1,5 @@
-//! What a node keeps of an instance, in memory.
+//! An in-memory data directory for tests and the simulator. It can simulate a full disk, a crash and a power
+//! failure.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -40,8 +41,8 @@ impl ModelStore {
         self.kept().is_full = is_full;
     }
 
-    /// The machine loses its power: of the stamps since the last checkpoint, only so many are left as `kept` says,
-    /// given how many there were.
+    /// Simulates a power failure. `kept` gets the number of stamps since the last checkpoint, and returns how
+    /// many of them survive.
     pub fn lose_power(&self, kept: impl FnOnce(usize) -> usize) {
         let mut store = self.kept();
         let synced = store.synced;
@@ -51,7 +52,8 @@ impl ModelStore {
         }
     }
 
-    /// The process dies after so many changes more; None: it is another one, which lives.
+    /// Makes the process crash after this many more changes. `None` simulates a new process, which does not
+    /// crash.
     pub fn dies_after(&self, changes: Option<u32>) {
         self.kept().changes_left = changes;
     }

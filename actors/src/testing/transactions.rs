@@ -1,4 +1,4 @@
-//! Made-up transactions.
+//! Builds synthetic transactions and catalog entries for tests.
 
 use std::sync::Arc;
 

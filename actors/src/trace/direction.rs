@@ -1,4 +1,5 @@
-//! What the node tells that applies a direction: from the receipt of a transaction to its commit at the target.
+//! Emits the tracing spans of the node that applies a direction, from the receipt of a transaction to its
+//! commit at the target.
 
 mod batch;
 
@@ -19,9 +20,9 @@ use crate::ports::Clock;
 use crate::pulled::Pulled;
 pub use batch::BatchTrace;
 
-/// What tracing a direction takes.
+/// The arguments for tracing a direction.
 pub struct DirectionTraceArgs {
-    /// That of the source.
+    /// The source's sampler, so that both nodes trace the same transactions.
     pub draw: Draw,
     pub spans: Arc<dyn Spans>,
     pub clock: Arc<dyn Clock>,
@@ -29,17 +30,17 @@ pub struct DirectionTraceArgs {
     /// Full names of the instances.
     pub source: String,
     pub target: String,
-    /// The clock of the node that serves the source, less that of this one; None: not known yet.
+    /// Returns the clock of the source's node minus this node's clock, or `None` if that is not known yet.
     pub apart: Arc<dyn Fn() -> Option<Apart> + Send + Sync>,
 }
 
-/// Traces a direction; by default nothing.
+/// Traces a direction. The default traces nothing.
 #[derive(Clone, Default)]
 pub struct DirectionTrace(Option<Arc<DirectionTracer>>);
 
 struct DirectionTracer {
     pub args: DirectionTraceArgs,
-    /// Of the span that stands for the way to the target.
+    /// The name of the span that covers the whole way to the target.
     name: String,
     state: Mutex<State>,
 }
@@ -47,29 +48,29 @@ struct DirectionTracer {
 #[derive(Default)]
 struct State {
     pub passages: Recent<Passage>,
-    /// From the sender's clock to this node's, as the last message took it that said when it was sent.
+    /// The receive time of the last progress message minus its send time, each by its own node's clock.
     took_us: Option<i64>,
 }
 
-/// A transaction on its way. Times are by the clock of the source's node.
+/// A sampled transaction on its way to the target. Times are by the clock of the source's node.
 struct Passage {
     pub trace: TraceId,
-    /// The span that stands for the whole way.
+    /// The span that covers the whole way.
     pub span: SpanId,
-    /// None: nobody knows, and the clocks are taken to agree.
+    /// The clock offset. If it is unknown, the clocks are assumed to agree.
     pub apart: Option<Apart>,
     sent: Micros,
     received: Micros,
-    /// When a shard was given it, or the last part of it.
+    /// When a shard was given the transaction, or its last part.
     pub handed: Micros,
-    /// Rows that are not committed yet; None: no shard was given any.
+    /// The number of rows that are not committed yet, or `None` if no shard was given any.
     rows_left: Option<usize>,
-    /// Receipts after the first one: the direction recovered meanwhile.
+    /// How often the transaction was received again, because the direction recovered meanwhile.
     repeats: u64,
 }
 
 impl Passage {
-    /// What this node's clock said, by that of the source's node.
+    /// Converts a time from this node's clock to that of the source's node.
     pub fn at(&self, time: Micros) -> Micros {
         moved(time, self.apart.map_or(0, |apart| apart.ahead_us))
     }
@@ -81,7 +82,7 @@ impl DirectionTrace {
         DirectionTrace(Some(Arc::new(DirectionTracer { args, name, state: Mutex::default() })))
     }
 
-    /// Id for log lines about the change; None: nothing is traced.
+    /// The change's trace id for log lines, or `None` if tracing is off.
     pub fn id(&self, change: Scn) -> Option<TraceId> {
         self.0.as_ref().map(|direction| direction.args.draw.id(change))
     }
@@ -119,8 +120,8 @@ impl DirectionTrace {
         }
     }
 
-    /// The direction stopped, and a person may have to see to it: told of every change, drawn or not, as they will
-    /// look for the id that the log names.
+    /// Emits a span for a stop. It does so even if the change was not sampled, because an operator will
+    /// search for the trace id in the log.
     pub fn stopped(&self, stop: &Stop) {
         let (Some(direction), Some(scn)) = (&self.0, stop.scn) else { return };
         let (args, now) = (&direction.args, direction.args.clock.now());
@@ -132,7 +133,7 @@ impl DirectionTrace {
         args.spans.take(span);
     }
 
-    /// For one of the direction's shards.
+    /// Returns the tracer for one of the direction's shards.
     pub fn shard(&self, shard: u16) -> BatchTrace {
         self.0
             .as_ref()
@@ -140,7 +141,7 @@ impl DirectionTrace {
     }
 }
 
-/// Neighbours of one transaction together: the first of them, and the rows of all.
+/// Groups adjacent units by transaction, and returns each group's first unit and its total number of rows.
 fn by_transaction(units: &[Unit]) -> impl Iterator<Item = (&Unit, usize)> {
     let together = units.chunk_by(|a, b| a.scn.transaction() == b.scn.transaction());
     together.filter_map(|units| Some((units.first()?, units.iter().map(|unit| unit.rows.len()).sum())))
@@ -188,7 +189,7 @@ impl DirectionTracer {
         self.args.spans.take(stage("keys", passage.received, now));
     }
 
-    /// So many rows of the transaction are committed, or all of them (None).
+    /// Records that this many rows of the transaction are committed. `None` means all of them.
     pub fn committed(&self, state: &mut State, scn: Scn, rows: Option<usize>, now: Micros) {
         let Some(passage) = state.passages.get_mut(scn) else { return };
         let left = passage.rows_left.unwrap_or(0).saturating_sub(rows.unwrap_or(usize::MAX));

@@ -1,22 +1,22 @@
-//! Traces: each stage tells when a transaction that was drawn passed it.
+//! Distributed tracing of sampled transactions. Each stage emits a span when such a transaction passes it.
 //!
-//! Everything here is off unless it was made with somewhere to send spans, and then costs a look at an option. Where
-//! it is on, a transaction that was not drawn costs a hash at each stage.
+//! Tracing is off unless a collector is configured, and then costs only the check of an `Option`. When it is
+//! on, a transaction that is not sampled costs one hash at each stage.
 //!
-//! | span | from | to |
+//! | Span | From | To |
 //! |---|---|---|
-//! | `change` | the commit at the source | it is in the event buffer: the root |
-//! | `read` | the commit | the source's node read it from the binlog |
-//! | `store` | read | stamped, and in the event buffer |
-//! | `buffer` | in the event buffer | sent to one target's node |
+//! | `change` (the root) | commit at the source | stored in the event buffer |
+//! | `read` | commit at the source | read from the binlog |
+//! | `store` | read from the binlog | stamped and stored in the event buffer |
+//! | `buffer` | stored in the event buffer | sent to one target's node |
 //! | `to bj.main` | sent | committed at that target |
 //! | `link` | sent | received |
-//! | `keys` | received | no change of the same keys is before it any more, and a shard has it |
-//! | `queue` | a shard has it | its batch begins |
-//! | `batch` | its batch begins | committed: one transaction at the target, of many changes |
-//! | `lock`, `ledger`, `write`, `commit` | | what the batch spends its time with |
+//! | `keys` | received | given to a shard, after all earlier changes of the same keys |
+//! | `queue` | given to a shard | start of its batch |
+//! | `batch` | start of its batch | commit of the batch, which is one transaction at the target |
+//! | `lock`, `ledger`, `write`, `commit` | start of that step of the batch | end of that step |
 //!
-//! [`source`] tells of the first four, [`direction`] of the others.
+//! [`source`] emits the first four, and [`direction`] the others.
 
 pub mod direction;
 mod recent;
@@ -31,7 +31,7 @@ use weft_core::trace::id::{SpanId, TraceId};
 
 /// Where spans go.
 pub trait Spans: Send + Sync {
-    /// Takes a span, or drops it: never waits.
+    /// Queues a span, or drops it. It never blocks.
     fn take(&self, span: Span);
 }
 
@@ -42,7 +42,7 @@ pub struct Span {
     pub id: SpanId,
     pub parent: Option<SpanId>,
     pub name: Cow<'static, str>,
-    /// By the clock of the source's node.
+    /// Both times are by the clock of the source's node.
     pub from: Micros,
     pub to: Micros,
     pub facts: Vec<(&'static str, Fact)>,
@@ -50,7 +50,7 @@ pub struct Span {
     pub trouble: Option<String>,
 }
 
-/// What is known of a span beside its times.
+/// The value of a span's attribute.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fact {
     Text(String),
@@ -82,7 +82,7 @@ impl From<u64> for Fact {
 }
 
 impl Span {
-    /// A stage of this trace, below `parent`, under an id of its own.
+    /// Creates a child span of `parent` with a random id.
     fn below(parent: SpanId, trace: TraceId, name: &'static str, from: Micros, to: Micros) -> Span {
         let id = SpanId(rand::random::<u64>().max(1));
         let name = Cow::Borrowed(name);

@@ -1,16 +1,17 @@
-//! What is remembered of transactions that were drawn: of the newest ones only, as some are never heard of again.
+//! A bounded map from SCNs to the tracing state of sampled transactions. It keeps only the newest entries,
+//! because some transactions never complete.
 
 use std::collections::{HashMap, VecDeque};
 
 use weft_core::scn::Scn;
 
-/// As many as are remembered.
+/// The most entries that are kept.
 const MAX: usize = 4096;
 
-/// By transaction.
+/// A value for each recent transaction.
 pub(super) struct Recent<T> {
     all: HashMap<Scn, T>,
-    /// In the order in which they came; also some that are gone.
+    /// The keys in insertion order. It may include keys that were removed.
     order: VecDeque<Scn>,
 }
 

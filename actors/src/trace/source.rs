@@ -1,4 +1,5 @@
-//! What the node tells that captures an instance, and whoever serves its history to targets.
+//! Emits the tracing spans on the source's side: those of capture, and those of the node that sends the
+//! changes to a target.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -17,29 +18,29 @@ use super::recent::Recent;
 use super::{Span, Spans};
 use crate::ports::Clock;
 
-/// What tracing an instance takes.
+/// The arguments for tracing an instance.
 pub struct SourceTraceArgs {
     pub draw: Draw,
     pub spans: Arc<dyn Spans>,
     pub clock: Arc<dyn Clock>,
-    /// Full name.
+    /// The full name of the instance.
     pub instance: String,
     pub id: InstanceId,
-    /// What other instances changed goes on from here. Where it does not, nobody asks how it fared.
+    /// The instance relays changes from other instances. If it does not, such changes are not traced here.
     pub passes_on: bool,
     /// Full names of all instances.
     pub names: HashMap<InstanceId, String>,
 }
 
-/// Traces an instance; by default nothing.
+/// Traces an instance. The default traces nothing.
 #[derive(Clone, Default)]
 pub struct SourceTrace(Option<Arc<SourceTracer>>);
 
 struct SourceTracer {
     args: SourceTraceArgs,
-    /// When the events were read that are being captured.
+    /// When the current batch of events was read from the binlog.
     read: AtomicU64,
-    /// When each transaction was in the event buffer.
+    /// When each sampled transaction was stored in the event buffer.
     stored: Mutex<Recent<Micros>>,
 }
 
@@ -51,20 +52,20 @@ impl SourceTrace {
         SourceTrace(Some(Arc::new(SourceTracer { args, read: AtomicU64::new(0), stored: Mutex::default() })))
     }
 
-    /// Id for log lines about the change; None: nothing is traced.
+    /// The change's trace id for log lines, or `None` if tracing is off.
     pub fn id(&self, change: Scn) -> Option<TraceId> {
         self.0.as_ref().map(|source| source.args.draw.id(change))
     }
 
-    /// Events came from the binlog; what they hold is captured next.
+    /// Records that a batch of events was read from the binlog.
     pub fn read(&self) {
         if let Some(source) = &self.0 {
             source.read.store(source.args.clock.now().0, Ordering::Relaxed);
         }
     }
 
-    /// The transaction, or a part of it, is in the event buffer. `ahead_us` is the clock of the instance less that of
-    /// the node.
+    /// Records that the transaction, or a part of it, is in the event buffer. `ahead_us` returns the
+    /// instance's clock minus the node's.
     pub fn stored(&self, transaction: &Transaction, ahead_us: impl FnOnce() -> i64) {
         let Some(source) = &self.0 else { return };
         let Some(trace) = source.args.draw.drawn(transaction.header.scn) else { return };
@@ -99,7 +100,7 @@ impl SourceTracer {
                 let mut sent = rows.rows.iter().filter(|row| !row.is_for_feeds_only());
                 self.args.passes_on || sent.any(|row| row.version.origin == self.args.id)
             }
-            // Weft makes its own tables as it needs them, and they go nowhere.
+            // Weft creates its own tables as needed, and those statements are not replicated.
             Body::Ddl(ddl) => {
                 ddl.tables.is_empty() || ddl.tables.iter().any(|name| name.schema != WEFT_SCHEMA)
             }

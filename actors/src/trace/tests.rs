@@ -1,4 +1,4 @@
-//! One transaction past every stage, by clocks that are apart.
+//! Tests the spans of a transaction that passes every stage, on two nodes whose clocks differ.
 
 use std::sync::{Arc, Mutex};
 
@@ -241,7 +241,7 @@ fn a_transaction_whose_rows_or_parts_are_applied_apart_has_arrived_with_the_last
     assert_eq!(names, ["link", "keys", "queue", "batch", "parts", "commit", "to bj.main"]);
 }
 
-/// Whoever reads the id in the log looks for it.
+/// An operator who finds the trace id in the log will search for it.
 #[test]
 fn a_change_that_a_direction_stops_at_is_told_of_even_if_it_was_not_drawn() {
     let ends = Ends::drawing_one_in(1_000_000_000);

@@ -1,4 +1,5 @@
-//! The follower actor: copies from whichever node captures the instance, for ever.
+//! The follower actor. It copies the event buffer and the ledger from the node that serves the instance, and
+//! reconnects whenever the connection ends or another node takes over.
 
 use std::convert::Infallible;
 use std::panic::AssertUnwindSafe;
@@ -21,14 +22,15 @@ use crate::binlog::stamps::keep_forgetting;
 use crate::pace::Backoff;
 use crate::task;
 
-/// A copy that was cut off for so long sends its readers to other nodes; one that cannot be kept here, at once.
+/// A follower that has been disconnected for this long sends its readers to other nodes. If its disk fails,
+/// it does so at once.
 const STALE_AFTER: Duration = Duration::from_secs(5);
 
-/// Messages to a follower, all of them its own.
+/// The messages that a follower sends to itself.
 pub enum FollowerMessage {
-    /// Every second: bring the gauges up to date.
+    /// Sent every second, to update the gauges.
     Tick,
-    /// The copying panicked: the actor ends, and what is durable is gone on with.
+    /// The copying task has panicked. The actor ends, and its successor resumes from what is on disk.
     Broken,
 }
 
@@ -36,7 +38,8 @@ pub struct Follower;
 
 pub struct FollowerState {
     args: Arc<FollowerArgs>,
-    /// The copying and the checkpoints. End with the state.
+    /// The tasks that copy, write checkpoints and delete old stamps. They are aborted when the state is
+    /// dropped.
     tasks: JoinSet<()>,
     gauges: SourceGauges,
 }
@@ -75,7 +78,8 @@ impl Actor for Follower {
         match message {
             FollowerMessage::Tick => {
                 state.gauges.show(&state.args.capture);
-                // They go on for ever, unless one panics: nothing would be checkpointed, or forgotten.
+                // These tasks end only by panicking. The actor then fails too, or checkpoints and cleanup
+                // would silently stop.
                 state.tasks.try_join_next().transpose()?;
             }
             FollowerMessage::Broken => return Err("copying from the serving node crashed".into()),
@@ -88,7 +92,7 @@ impl Actor for Follower {
         _myself: ActorRef<FollowerMessage>,
         state: &mut FollowerState,
     ) -> Result<(), ActorProcessingErr> {
-        // A replicator may go on with the same buffer and ledger at once. It writes the next checkpoint too.
+        // A replicator may take over the buffer and the ledger at once. It also writes the next checkpoint.
         state.tasks.shutdown().await;
         state.args.capture.ledger.idle().await;
         state.args.capture.board.update(|status| status.running = false);
@@ -100,7 +104,7 @@ async fn copy_for_ever(args: &Arc<FollowerArgs>) -> Infallible {
     let mut master = args.master.clone();
     let mut backoff = Backoff::default();
     let mut good_at = Instant::now();
-    // Whoever chooses the next master wants to know what is held here, also while there is none to follow.
+    // The leader needs this node's position to choose the next serving node, even while no node serves.
     if let Err(error) = History::open(&args.capture).await {
         tell(args, error.reason(), good_at);
     }
@@ -116,7 +120,7 @@ async fn copy_for_ever(args: &Arc<FollowerArgs>) -> Infallible {
             ended = session::follow(args, &address, &mut progress) => Some(ended),
             () = changed(&mut master) => None,
         };
-        // A master that says much is worth nothing to a node that can keep nothing.
+        // A working connection does not count as progress if this node cannot store what it receives.
         let fails_here = matches!(&ended, Some(Err(error)) if error.is_of_this_node());
         if std::mem::take(&mut progress.proven) && !fails_here {
             (backoff, good_at) = (Backoff::default(), Instant::now());
@@ -137,7 +141,7 @@ async fn copy_for_ever(args: &Arc<FollowerArgs>) -> Infallible {
     }
 }
 
-/// Waits for another address; for ever, if nobody can say one any more.
+/// Waits until the serving node's address changes. It never returns if the sender is gone.
 async fn changed(master: &mut watch::Receiver<Option<String>>) {
     if master.changed().await.is_err() {
         std::future::pending().await

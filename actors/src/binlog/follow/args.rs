@@ -1,4 +1,4 @@
-//! What a follower is made with.
+//! The arguments of the follower actor, which copies an instance's history from the node that serves it.
 
 use std::sync::Arc;
 
@@ -7,20 +7,19 @@ use tokio::sync::watch;
 use crate::binlog::args::ReplicatorArgs;
 use crate::ports::{Peers, WatermarkStore};
 
-/// What a follower is made with.
 pub struct FollowerArgs {
-    /// What a replicator of the instance is made with on this node: both write the same buffer, ledger, store
-    /// and boards, and so never run at the same time.
+    /// The arguments of the instance's replicator on this node. The two actors write the same buffer, ledger,
+    /// store and shared state, so they never run at the same time.
     pub capture: Arc<ReplicatorArgs>,
-    /// Takes the watermarks of the directions into the instance.
+    /// Stores the watermarks of the directions into the instance.
     pub watermarks: Arc<dyn WatermarkStore>,
     pub peers: Arc<dyn Peers>,
-    /// Peer address of the node that captures the instance; None: none does now. Another address ends the
-    /// connection to the one before.
+    /// The peer address of the node that serves the instance, or `None` if no node does. A change closes the
+    /// current connection.
     pub master: watch::Receiver<Option<String>>,
     pub cluster: String,
-    /// This node.
+    /// The name of this node.
     pub node: String,
-    /// Bytes that may be under way to here.
+    /// The most bytes that may be in transit to this node.
     pub window_bytes: u64,
 }

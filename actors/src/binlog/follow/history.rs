@@ -1,4 +1,5 @@
-//! The history that a follower keeps: frames first, then the ledger, from the frames that are whole.
+//! Stores what a follower receives from the serving node. Frames go into the event buffer first, and the
+//! ledger is then updated from the buffer's complete transactions.
 
 use std::sync::Arc;
 
@@ -21,20 +22,21 @@ use crate::binlog::restore::{Restored, restore_ledger};
 use crate::binlog::status::clock_skew_us;
 use crate::ports::{FrameReader, WatermarkStore};
 
-/// The other tasks of the thread get a turn after so many frames of a large transaction.
+/// The task yields to the other tasks of its thread after this many frames of a large transaction.
 const FRAMES_PER_TURN: u32 = 16;
-/// Sub-maps of the ledger that are swept each time the master says how far it is.
+/// How many of the ledger's sub-maps are swept each time the serving node reports its position.
 const SWEPT: usize = 8;
 
-/// What the node holds of an instance, while it follows.
+/// A follower's event buffer and ledger of one instance.
 pub(super) struct History {
     args: Arc<ReplicatorArgs>,
-    /// Gives the frames that the ledger has not taken in yet; None: the buffer is empty, or was.
+    /// Reads the frames that are not in the ledger yet. It is `None` if the buffer was empty when it was
+    /// opened.
     reader: Option<Box<dyn FrameReader>>,
 }
 
 impl History {
-    /// Brings what is held in order, and says what it is.
+    /// Restores the ledger, and returns a description of the stored history for the serving node.
     pub async fn open(
         args: &Arc<ReplicatorArgs>,
     ) -> Result<(History, Option<FollowerHistory>), CaptureError> {
@@ -47,12 +49,13 @@ impl History {
         Ok((History { args: args.clone(), reader }, held))
     }
 
-    /// What is held cannot be gone on with. It stays until a master has something better.
+    /// Opens a history that cannot be continued. It stays on disk until the serving node has sent a complete
+    /// replacement.
     pub fn spoilt(args: &Arc<ReplicatorArgs>) -> History {
         History { args: args.clone(), reader: None }
     }
 
-    /// The next frame of the master.
+    /// Appends the next frame from the serving node.
     pub async fn frame(&mut self, frame: &[u8]) -> Result<(), CaptureError> {
         self.args.buffer.append_frame(frame)?;
         let prefix = frame::peek(frame)
@@ -68,7 +71,7 @@ impl History {
         keep_stamps(&self.args, stamps)
     }
 
-    /// Brings the ledger to where the buffer ends.
+    /// Brings the ledger up to the end of the event buffer.
     async fn take_in(&mut self) -> Result<(), CaptureError> {
         self.args.buffer.publish()?;
         let reader = match &mut self.reader {
@@ -90,13 +93,13 @@ impl History {
         Ok(())
     }
 
-    /// The binlog files that the master captured last.
+    /// Saves the list of binlog files that the serving node captured last.
     pub async fn files(&mut self, files: LogFiles) -> Result<(), CaptureError> {
         let store = self.args.store.clone();
         Ok(self.args.ledger.blocking(move || store.save_log_files(&files)).await??)
     }
 
-    /// Saves the watermarks of directions into the instance, which the master has sent.
+    /// Saves the watermarks of directions into the instance, which the serving node has sent.
     pub async fn save_watermarks(
         &mut self,
         records: Vec<WatermarkRecord>,
@@ -114,7 +117,7 @@ impl History {
         Ok(())
     }
 
-    /// The master says how far everything is.
+    /// Handles the serving node's periodic report of its position.
     pub async fn stand(
         &mut self,
         standing: FollowedPosition,
@@ -150,8 +153,8 @@ impl History {
         Ok(())
     }
 
-    /// The master's history begins with something else than what is held: that only serves until the copy is whole,
-    /// and should no other node hold more.
+    /// Records that the serving node has a different history. The stored one is used only if this node must
+    /// take over before the new copy is complete, and no other node has more.
     pub fn is_superseded(&self) {
         let reason = Some(StopCode::NodeNotReady.because(
             "this node is replacing its history with a new copy. Another node of the site serves the \
@@ -163,7 +166,7 @@ impl History {
         });
     }
 
-    /// Discards what is held for a copy that is whole.
+    /// Replaces the stored history with a complete copy.
     pub async fn replace_by(&mut self, copy: HistoryCopy) -> Result<(), CaptureError> {
         self.reader = None;
         let args = self.args.clone();
@@ -183,7 +186,7 @@ fn open(args: &ReplicatorArgs) -> Result<Option<FollowerHistory>, CaptureError> 
         return Ok(None);
     }
     let Some(scn) = args.buffer.newest() else {
-        // Nothing was captured, so that the master's catalog may be any other.
+        // Nothing was captured, so the serving node's catalog may differ from this one.
         if !args.buffer.catalog().is_empty() {
             args.buffer.clear()?;
         }

@@ -1,14 +1,15 @@
-//! Followers: the nodes of a site that do not capture an instance copy what its master captures, so that
-//! any of them can take over: stop the [`Follower`](actor::Follower), and start a
-//! [`Replicator`](super::actor::Replicator) with the same arguments. And the other way round.
+//! Followers copy the event buffer and the ledger from the node that serves an instance, so that any node of
+//! the site can take over. To take over, a node stops its [`Follower`](actor::Follower) and starts a
+//! [`Replicator`](super::actor::Replicator) with the same arguments. The reverse works too.
 //!
-//! [`actor`] owns the life: it connects to the master, for ever. [`session`] is one connection, [`history`]
-//! what is kept of it. The ledger only ever takes in whole transactions, from the node's own event buffer:
-//! half of one would make the next capture stamp it anew.
+//! [`actor`] keeps a connection to the serving node, [`session`] runs one connection, and [`history`] stores
+//! what arrives. The ledger gets only complete transactions, from the node's own event buffer. With half of a
+//! transaction in the ledger, the next capture would give it different versions.
 //!
-//! [`ReplicatorArgs::reached`](super::args::ReplicatorArgs::reached) says from where on a replicator would
-//! capture here: the node that is furthest has the least to read again. [`Scn::ZERO`](weft_core::scn::Scn::ZERO)
-//! means that nothing is held, and the whole history would be read again.
+//! [`ReplicatorArgs::reached`](super::args::ReplicatorArgs::reached) is the position from which a replicator
+//! on this node would resume. The node that is furthest ahead has the least to read again.
+//! [`Scn::ZERO`](weft_core::scn::Scn::ZERO) means that the node has nothing, and would read the whole history
+//! again.
 
 pub mod actor;
 pub mod args;

@@ -1,4 +1,5 @@
-//! One connection of a follower to its master.
+//! One connection from a follower to the serving node. The follower presents its history, receives a complete
+//! new copy if that history does not match, and then receives frames as they are captured.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -21,7 +22,7 @@ use crate::pace::DEAD_AFTER;
 use crate::pace::KEEPALIVE;
 use crate::ports::{BufferError, PeerError, PeerStream};
 
-/// Why a connection ended, or was never made. All are tried again.
+/// Why a connection ended or could not be opened. The follower reconnects after every error.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FollowError {
     #[error(transparent)]
@@ -55,12 +56,12 @@ impl FollowError {
         }
     }
 
-    /// Whether what is kept here cannot be read or written.
+    /// Whether this node cannot read or write its own data.
     pub fn is_of_this_node(&self) -> bool {
         matches!(self, FollowError::Kept(error) if error.is_of_this_node())
     }
 
-    /// Whether what is held here cannot be gone on with, so that only another first copy helps.
+    /// Whether the stored history cannot be continued, so that the follower needs a complete new copy.
     pub fn spoils_copy(&self) -> bool {
         match self {
             FollowError::Kept(CaptureError::Buffer(error)) => !matches!(error, BufferError::Write { .. }),
@@ -70,16 +71,16 @@ impl FollowError {
     }
 }
 
-/// What is known of the copy from one connection to the next.
+/// The state that a follower keeps from one connection to the next.
 #[derive(Debug, Default)]
 pub(super) struct CopyProgress {
-    /// Frames came on this connection, or could have come.
+    /// The connection reached the stage in which frames are sent.
     pub proven: bool,
-    /// What is held does not go with what masters say: only another first copy helps.
+    /// The stored history does not match the serving node's, so the follower needs a complete new copy.
     pub spoilt: bool,
 }
 
-/// Follows the master at `address` until the connection ends.
+/// Follows the serving node at `address` until the connection ends.
 pub(super) async fn follow(
     args: &FollowerArgs,
     address: &str,
@@ -111,13 +112,13 @@ fn hello(args: &FollowerArgs, held: Option<FollowerHistory>, credit_bytes: u64) 
     }
 }
 
-/// How far the two have come.
+/// The stage that a connection has reached.
 enum FollowStage {
-    /// The master has not said yet whether both have the same history.
+    /// The serving node has not said yet whether both nodes have the same history.
     Asked,
-    /// Another history than is held begins to come.
+    /// The histories differ, and a complete copy is arriving.
     Copying(HistoryCopy),
-    /// Frames come.
+    /// Frames are arriving.
     Following,
 }
 
@@ -188,7 +189,7 @@ impl FollowSession<'_> {
         Ok(())
     }
 
-    /// A part of the copy came, and is kept.
+    /// Handles a part of the copy that was just stored. After the last part, the copy replaces the history.
     async fn copy(&mut self, message: ToFollower) -> Result<(), FollowError> {
         let (ToFollower::Ledger(chunk), FollowStage::Copying(copy)) = (message, &mut self.stage) else {
             return Ok(());
@@ -202,7 +203,7 @@ impl FollowSession<'_> {
     }
 }
 
-/// The connection, and what both sides must hear of each other.
+/// The connection to the serving node, with its flow control and keepalive timer.
 struct FollowConnection {
     stream: Box<dyn PeerStream>,
     window: Window,
@@ -218,7 +219,8 @@ impl FollowConnection {
                 message = self.stream.receive() => return Ok(message?),
                 () = sleep_until(self.keepalive_due) => self.credit(0).await?,
                 () = sleep_until(dead_at) => {
-                    // A long message over a slow line may take longer; its bytes show that it comes.
+                    // A long message can take longer on a slow link. Arriving bytes show that the peer is
+                    // alive.
                     if self.stream.bytes_received() == heard {
                         return Err(FollowError::Silent(DEAD_AFTER));
                     }
@@ -237,14 +239,14 @@ impl FollowConnection {
             tokio::select! {
                 done = &mut work => return failed.map_or(Ok(done), Err),
                 () = sleep_until(self.keepalive_due), if failed.is_none() => {
-                    // What is half done is worth more than the connection.
+                    // The work is finished even if the connection fails.
                     failed = self.credit(0).await.err();
                 }
             }
         }
     }
 
-    /// So many bytes that came are dealt with.
+    /// Returns credit for this many bytes, which the follower has processed.
     async fn done_with(&mut self, bytes: usize) -> Result<(), FollowError> {
         self.window.receive(bytes as u64);
         self.window.give_back(bytes as u64);

@@ -1,4 +1,5 @@
-//! Nodes of a site that take over from each other, on paused time.
+//! Tests that followers copy the serving node's history exactly, and can take over from it. They run on
+//! paused time.
 
 mod in_turn;
 
@@ -44,7 +45,7 @@ fn node(name: &str) -> SiteNode {
     SiteNode::start(name, Arc::new(ModelBuffer::default()), ModelStore::default())
 }
 
-/// What one node would hold that captured all of it and never stopped.
+/// The history of a node that has captured the whole binlog without interruption.
 fn undisturbed(log: &[Logged]) -> SiteNode {
     let node = node("alone");
     capture(&node.args, log);
@@ -63,7 +64,8 @@ fn versions(node: &SiteNode) -> Vec<Option<Version>> {
     (0..20).map(|key| ledger.newest(&KeyHash(key))).collect()
 }
 
-/// Holds the node against one that captured the same binlog alone: bytes, versions, stamps, GTIDs.
+/// Compares the node's bytes, versions, stamps and GTIDs with those of a node that captured the same binlog
+/// alone.
 fn check(node: &SiteNode, alone: &SiteNode) {
     let (here, there) = (frames(node), frames(alone));
     assert!(there.ends_with(&here), "{} holds {} frames, and others", node.name, here.len());
@@ -132,7 +134,8 @@ async fn assert_follower_takes_over(upgrade: UpgradeGate) {
     assert_eq!(a.store.resets(), 0, "it went on with what it had");
 }
 
-/// It went on with a horizon in their place, and as the master stamped by that and refused what was older.
+/// The follower once replaced the lost versions with a horizon. After taking over, it stamped by that and
+/// rejected older changes.
 #[tokio::test(start_paused = true)]
 async fn a_follower_that_has_lost_versions_takes_those_of_its_master() {
     for has_checkpoint in [true, false] {
@@ -176,7 +179,8 @@ async fn a_follower_that_waits_for_a_master_which_stands_still_tells_its_readers
     );
 }
 
-/// Its master goes on to speak to it: that alone must not keep its readers waiting for what it will never have.
+/// The serving node keeps sending, but that must not keep the follower's readers waiting for frames that it
+/// cannot store.
 #[tokio::test(start_paused = true)]
 async fn a_follower_whose_disk_is_full_sends_its_readers_elsewhere_until_it_has_room() {
     let (log, site) = (log(1..=20), Arc::new(SitePipes::default()));
@@ -201,7 +205,8 @@ async fn a_follower_whose_disk_is_full_sends_its_readers_elsewhere_until_it_has_
     assert!(!status.fails_here && status.standstill.is_none(), "{status:?}");
 }
 
-/// The follower got versions without their frame, read it from the source itself, and stamped its rows above themselves.
+/// The follower once got versions without their frame. It then captured that transaction itself, and gave its
+/// rows higher versions.
 #[tokio::test(start_paused = true)]
 async fn a_master_whose_last_frame_waits_for_the_disk_gives_no_ledger_that_has_it() {
     let (log, site, buffer) = (log(1..=30), Arc::new(SitePipes::default()), ModelBuffer::default());
@@ -243,7 +248,7 @@ async fn a_former_master_with_another_history_begins_anew() {
     assert_eq!(a.store.resets(), 1);
 }
 
-/// The instance was set back and begun anew, with empty directories on all nodes but one.
+/// The instance was restored and resynchronized, with empty data directories on all nodes but one.
 #[tokio::test(start_paused = true)]
 async fn a_follower_from_before_an_instance_began_anew_begins_anew_too() {
     let (log, site) = (log(1..=60), Arc::new(SitePipes::default()));
@@ -255,14 +260,14 @@ async fn a_follower_from_before_an_instance_began_anew_begins_anew_too() {
     b.follow(&site, "a").await;
     tokio::time::sleep(Duration::from_secs(20)).await;
     assert_eq!(b.store.resets(), 0, "the master may only be late");
-    // What was written behind all that the follower can have is captured.
+    // The serving node has captured a heartbeat that is newer than anything the follower can have.
     let heartbeat = Micros::from_secs(1020);
     a.args.board.update(|status| status.heartbeat = Some((heartbeat, heartbeat)));
     b.reaches(scn(20)).await;
     check(&b, &undisturbed(&log[..20]));
 }
 
-/// An entry of the catalog that the master does not have came in while its connection stood.
+/// The follower gets a catalog entry that the serving node lacks, while they are connected.
 #[tokio::test(start_paused = true)]
 async fn a_copy_that_does_not_fit_any_more_stays_until_there_is_a_better_one() {
     let (log, site) = (log(1..=60), Arc::new(SitePipes::default()));
@@ -286,8 +291,8 @@ async fn a_copy_that_does_not_fit_any_more_stays_until_there_is_a_better_one() {
     assert_eq!(b.store.resets(), 2);
 }
 
-/// Node b was away for longer than its master's buffer reaches back. The master dies before b has its ledger, and
-/// nobody else is left.
+/// Node b was down for longer than the serving node's buffer reaches back. The serving node dies before b has
+/// the new ledger, and no other node is left.
 #[tokio::test(start_paused = true)]
 async fn a_copy_that_was_not_finished_leaves_the_old_one_to_go_on_with() {
     let (log, site) = (log(1..=40), Arc::new(SitePipes::default()));
@@ -315,7 +320,7 @@ async fn a_copy_that_was_not_finished_leaves_the_old_one_to_go_on_with() {
     assert_eq!(b.store.resets(), 0);
 }
 
-/// The copy is whole, and b dies after each of the steps by which it takes the place of the old one.
+/// The copy is complete, and b dies after each step of the replacement in turn.
 #[tokio::test(start_paused = true)]
 async fn a_process_that_dies_while_a_copy_takes_its_place_has_the_old_one_or_the_new_one() {
     let (log, site) = (log(1..=40), Arc::new(SitePipes::default()));

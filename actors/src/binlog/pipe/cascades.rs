@@ -17,7 +17,7 @@ pub(super) struct FedCascades {
 }
 
 impl FedCascades {
-    /// Looks at something that capture adds to the catalog.
+    /// Checks whether a new catalog entry is a statement that may change the foreign keys.
     pub(super) fn see(&mut self, item: &CatalogItem) {
         if let CatalogItem::Ddl { schema, statement } = item
             && let Statement::Ddl(ddl) = classify(schema, statement)
@@ -26,7 +26,8 @@ impl FedCascades {
         }
     }
 
-    /// What the catalog must have before the next rows are captured, and the SCN after which it holds.
+    /// Returns the note that the catalog needs before the next rows are captured, if any, and the SCN after
+    /// which it applies.
     pub(super) async fn news(&mut self, args: &ReplicatorArgs) -> Option<(Scn, CatalogItem)> {
         if std::mem::replace(&mut self.is_current, true) {
             return None;

@@ -1,4 +1,5 @@
-//! What an operator, or the end of the node, asks of a direction.
+//! Handles the commands that an operator sends to a direction, such as pause, resume, skip and rewind. It
+//! also drains the direction when its node gives it up.
 
 use futures::future::BoxFuture;
 use ractor::{ActorRef, RpcReplyPort};
@@ -16,7 +17,7 @@ use crate::direction::message::{Command, DirectionMessage};
 use crate::ports::{Target, TargetError};
 use crate::task;
 
-/// Back or forth.
+/// Moves the marks at the target backward or forward.
 type MoveMarks = for<'a> fn(&'a (dyn Target + 'static), Scn) -> BoxFuture<'a, Result<(), TargetError>>;
 
 impl DirectionState {
@@ -39,7 +40,8 @@ impl DirectionState {
                 self.pause();
                 let _ = reply.send(Ok(()));
             }
-            // At a statement that stops the direction, to resume says: it was dealt with at the target.
+            // At a statement that stops the direction, resuming means that the operator has dealt with it at
+            // the target.
             Command::Resume(Some(scn)) if self.is_stopped_by_ddl() => {
                 self.paused = false;
                 self.skip(myself, scn, Settlement::Ran, reply);
@@ -73,7 +75,8 @@ impl DirectionState {
         self.stopped_at.as_ref().is_some_and(|stop| stop.kind == StopKind::Ddl)
     }
 
-    /// The site knows it as paused, so that it goes no further wherever it runs next.
+    /// Runs up to just before this SCN. The site records the direction as paused, so it goes no further on
+    /// any other node.
     fn run_until(&mut self, myself: &ActorRef<DirectionMessage>, before: Scn) -> Result<(), String> {
         self.pause();
         if let Some(watermark) = self.args.board.get().watermark.filter(|watermark| *watermark >= before) {
@@ -93,7 +96,7 @@ impl DirectionState {
         }
     }
 
-    /// A life that was held and has not drained yet would stay held: it ends, and the next one begins.
+    /// A paused incarnation that has not drained yet would stay paused, so it is ended and a new one starts.
     fn resume(&mut self, myself: &ActorRef<DirectionMessage>) {
         self.before = None;
         if std::mem::take(&mut self.paused) {
@@ -102,7 +105,7 @@ impl DirectionState {
         let _ = myself.cast(DirectionMessage::Begin);
     }
 
-    /// What was agreed while nobody could tell this actor.
+    /// Applies a pause or resume from the site's shared state that this actor was not notified of.
     pub(super) fn heed_site(&mut self, myself: &ActorRef<DirectionMessage>) {
         let paused = *self.args.paused.borrow();
         if paused && !self.paused {
@@ -112,7 +115,8 @@ impl DirectionState {
         }
     }
 
-    /// Puts on record that the change is skipped, then recovers past it. `how` says whether the operator has run it instead.
+    /// Records in the conflict log that the change is skipped, and then recovers past it. `how` says whether
+    /// the operator has run it by hand instead.
     fn skip(
         &mut self,
         myself: &ActorRef<DirectionMessage>,
@@ -153,7 +157,7 @@ impl DirectionState {
         });
     }
 
-    /// Goes on while the target is asked, so that a refusal interrupts nothing.
+    /// The direction keeps running while the target is asked, so that a refusal interrupts nothing.
     fn rewind_if_it_may(
         &self,
         myself: &ActorRef<DirectionMessage>,
@@ -163,14 +167,14 @@ impl DirectionState {
         let (target, myself) = (self.args.target.clone(), myself.clone());
         task::spawn(async move {
             match target.may_rewind(to).await {
-                // Where the direction is gone, so is the reply, and who asked is told to try again.
+                // If the actor is gone, the reply port is dropped and the caller is told to try again.
                 Ok(()) => drop(myself.cast(DirectionMessage::Rewind(to, reply))),
                 Err(error) => drop(reply.send(Err(error.to_string()))),
             }
         });
     }
 
-    /// Has the marks say that it has come to `to`, and recovers from them.
+    /// Sets the marks at the target to `to`, and recovers from them.
     pub(super) fn move_marks(
         &mut self,
         myself: &ActorRef<DirectionMessage>,
@@ -178,7 +182,7 @@ impl DirectionState {
         reply: RpcReplyPort<Result<(), String>>,
     ) {
         if self.leaving {
-            // Its next owner would be shut out.
+            // Moving the marks would fence off the direction's next owner.
             let line = "the direction has just moved to another node. Repeat the command";
             let _ = reply.send(Err(line.to_owned()));
             return;
@@ -201,7 +205,8 @@ impl DirectionState {
     }
 }
 
-/// What the operator is told. The direction goes on after it, also after a panic.
+/// Runs a command and returns the reply for the operator. A panic is caught, so that the direction always
+/// restarts.
 async fn answer(done: impl Future<Output = Result<(), TargetError>>) -> Result<(), String> {
     match caught(done).await {
         Ok(done) => done.map_err(|error| error.to_string()),

@@ -1,4 +1,5 @@
-//! What a copy asks of a direction. It gets no reply unless the direction runs and the table is not held.
+//! Handles a table copy's requests to open a chunk or a reload. The copy gets no reply unless the direction
+//! is running and the table is not held.
 
 use ractor::RpcReplyPort;
 use tokio::sync::oneshot;

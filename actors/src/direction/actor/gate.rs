@@ -1,5 +1,6 @@
-//! Examines the change at which a line's intake has stopped, and acts on the result. The main line moves tables that must
-//! wait to a side line, and a side line waits with them. The decisions are made in [`weft_core::hold`].
+//! Examines a change that cannot simply be applied, such as DDL or a mass delete, and acts on the result. A
+//! queue's intake stops at such a change, which is called its gate. The main queue moves tables that must
+//! wait to a held-table queue, and that queue waits with them. The decisions are made in [`weft_core::hold`].
 //!
 //! | File | Contents |
 //! |---|---|
@@ -45,7 +46,8 @@ use crate::direction::message::DirectionMessage;
 use crate::ports::TargetError;
 use crate::task;
 
-/// The main line waits this long for a statement. After that the statement keeps running, and only its tables wait.
+/// The main queue waits this long for a statement. After that the statement keeps running, and only its
+/// tables wait.
 const STATEMENT_MAX: Duration = Duration::from_millis(700);
 
 fn ddl_rules<'a>(args: &'a DirectionArgs, holding: &'a Holding) -> DdlRules<'a> {
@@ -165,7 +167,8 @@ impl DirectionState {
         }
     }
 
-    /// The task outlives a restart of the line, so that a statement that has been started is also completed.
+    /// Examines a change in a task. The task outlives a restart of the queue, so that a statement that has
+    /// started also completes.
     fn find(
         &self,
         myself: &ActorRef<DirectionMessage>,
@@ -223,7 +226,7 @@ impl DirectionState {
         self.drive(myself);
     }
 
-    /// Reports the hold of a side line, and schedules the next try.
+    /// Reports the hold of a held-table queue, and schedules the next attempt.
     fn wait_at(&mut self, myself: &ActorRef<DirectionMessage>, hold: Hold, took: Duration) {
         let waited = self.waits_since.filter(|(scn, _)| *scn == hold.scn).map(|(_, since)| since.elapsed());
         if waited.is_none() {
@@ -245,13 +248,13 @@ impl DirectionState {
         myself.send_after(wait, move || DirectionMessage::Retry(Some(incarnation)));
     }
 
-    /// Restarts the line at once.
+    /// Restarts the queue at once.
     pub(super) fn begin_anew(&mut self, myself: &ActorRef<DirectionMessage>) {
         self.rest();
         self.begin(myself);
     }
 
-    /// Updates a side line's report to its main line.
+    /// Updates a held-table queue's report to the main queue.
     pub(super) fn report(&self) {
         let Some(side) = self.args.side() else { return };
         let Life::Running(run) = &self.life else { return side.report.update(SideReport::resting) };

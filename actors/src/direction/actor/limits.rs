@@ -1,4 +1,5 @@
-//! How far a line's intake may go at the moment.
+//! Sets how far a queue may advance at the moment. The limits come from the channel's delay, an operator's
+//! end position, and the positions of the direction's other queues.
 
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ impl DirectionState {
             run.intake.until = self.sides.joins_at();
             return;
         };
-        // The bound is read first, because the main line lowers the limit before it raises the bound.
+        // The bound is read first, because the main queue lowers the limit before it raises the bound.
         let bound = side.bound.get();
         let limit = side.limit.get();
         // A transaction that has started is always finished.

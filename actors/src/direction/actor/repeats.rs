@@ -1,6 +1,8 @@
-//! Stops a direction that adds up sums before a change that it may have merged already, and takes the operator's decision.
+//! Stops a direction that adds up sums before a change that it may already have merged, for example after a
+//! failover. The operator then decides whether the change is applied or skipped.
 //!
-//! Decisions are kept only in memory. A node that takes over asks again about the changes that are left, which is safe.
+//! Decisions are kept only in memory. A node that takes over asks again about the changes that are left,
+//! which is safe.
 
 use std::time::Duration;
 
@@ -16,7 +18,7 @@ use crate::direction::message::DirectionMessage;
 
 #[derive(Default)]
 pub(super) struct RepeatQuestions {
-    /// The change that the line has stopped at, and those that are in doubt with it.
+    /// The change at which the queue has stopped, and those that are in doubt with it.
     open: Option<(Scn, RepeatDoubt)>,
     pub decided: Vec<(RepeatDoubt, RepeatDecision)>,
 }
@@ -28,7 +30,7 @@ impl RepeatQuestions {
 }
 
 impl DirectionState {
-    /// Stops the main line, or holds the tables of a side line, if the next change is in doubt.
+    /// Stops the main queue, or holds the tables of a held-table queue, if the next change is in doubt.
     pub(super) fn look_at_repeat(&mut self, myself: &ActorRef<DirectionMessage>) {
         let Life::Running(run) = &self.life else { return };
         let Some((first, doubt)) = run.undecided_repeat().cloned() else { return };

@@ -1,4 +1,4 @@
-//! What a direction does by the clock, and what it shows of itself.
+//! The direction's periodic tick, and the updates of its published status: phase, reason, lag and counters.
 
 use std::sync::Arc;
 
@@ -90,13 +90,14 @@ impl DirectionState {
         });
     }
 
-    /// Brings phase and reason up to date.
+    /// Updates the phase and the reason in the status.
     pub(super) fn show(&self) {
         let trouble = match &self.life {
             Life::Running(run) => run.trouble(),
             _ => None,
         };
-        // A stop is forgotten when its change is through, and that cannot come while the source refuses.
+        // A stop is cleared when its change is applied, which cannot happen while the source refuses the
+        // pull.
         let refusal = trouble.filter(|trouble| trouble.refused).map(|trouble| &trouble.reason);
         let stop = self
             .stopped_at
@@ -110,7 +111,7 @@ impl DirectionState {
             ),
             (_, None) if self.is_regrouping => return,
             (_, Some(Stop { reason, .. })) => {
-                // The refusal has to be ended first, so the code is its code.
+                // The refusal must be fixed first, so its stop code is the one shown.
                 let both =
                     refusal.map(|refusal| refusal.clone().context(format!("{}. In addition", reason.text)));
                 (Phase::Stopped, both.or_else(|| Some(reason.clone())), None)

@@ -1,5 +1,6 @@
-//! How the main line manages its side lines. It creates them, runs a direction actor for each, shows their holds, and joins
-//! them again. The decisions are made in [`weft_core::hold`].
+//! Lets a direction's main queue manage its held-table queues. It creates them, runs a direction actor for
+//! each, reports their holds, and joins them to the main queue again when they have caught up. The decisions
+//! are made in [`weft_core::hold`].
 
 mod order;
 
@@ -39,13 +40,13 @@ use crate::report::status::{DirectionStatus, Phase};
 use crate::task;
 pub(super) use order::with_foreign_keys;
 
-/// How often the lines are checked while the main line waits to be joined.
+/// How often the queues are checked while the main queue waits for a join.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
 #[derive(Default)]
 pub(super) struct Sides {
     running: BTreeMap<LineId, RunningSide>,
-    /// As the last recovery found them.
+    /// How foreign keys link the queues, as the last recovery found it.
     pub ties: LineTies,
     /// See [`SideLink::bound`].
     bound: Board<Scn>,
@@ -67,7 +68,7 @@ fn reports_of(running: &BTreeMap<LineId, RunningSide>) -> BTreeMap<LineId, SideR
 }
 
 impl Sides {
-    /// Where the main line stops to be joined.
+    /// The SCN at which the main queue stops for a join.
     pub fn joins_at(&self) -> Option<Scn> {
         self.rejoiner.joins_at()
     }
@@ -76,7 +77,7 @@ impl Sides {
         self.rejoiner.cancel();
     }
 
-    /// Lets the side lines advance to the main line's watermark.
+    /// Lets the held-table queues advance to the main queue's watermark.
     pub fn let_up_to(&self, watermark: Scn) {
         if !self.running.is_empty() && self.bound.get() != watermark {
             self.bound.set(watermark);
@@ -98,7 +99,7 @@ fn spawn_side(
 }
 
 impl DirectionState {
-    /// Starts an actor for each side line that the last recovery found, and stops all others.
+    /// Starts an actor for each held-table queue that the last recovery found, and stops all others.
     pub(super) async fn keep_sides(&mut self, myself: &ActorRef<DirectionMessage>) -> Result<(), SpawnErr> {
         if self.args.side().is_some() || self.is_regrouping {
             return Ok(());
@@ -169,7 +170,7 @@ impl DirectionState {
         self.args.board.update(|status| status.held = held);
     }
 
-    /// Gives these tables and their descendants to a new side line.
+    /// Moves these tables and their descendants to a new held-table queue.
     pub(super) fn part(&mut self, myself: &ActorRef<DirectionMessage>, hold: Hold, tables: Vec<TableName>) {
         let Life::Running(run) = &self.life else { return };
         let (args, lines, main) = (self.args.clone(), self.lines.clone(), run.stored_watermark());
@@ -185,7 +186,7 @@ impl DirectionState {
         });
     }
 
-    /// Stops the main line, does the `work`, and then recovers from the marks at the target.
+    /// Stops the main queue, does the `work`, and then recovers from the marks at the target.
     fn regroup(
         &mut self,
         myself: &ActorRef<DirectionMessage>,
@@ -225,17 +226,17 @@ impl DirectionState {
         });
     }
 
-    /// Looks for lines to join. It is called twice a second.
+    /// Looks for queues to join. It is called twice a second.
     pub(super) fn look_at_sides(&mut self, myself: &ActorRef<DirectionMessage>) {
         self.rejoin(myself, Rejoiner::tick);
     }
 
-    /// Continues an attempt to join a side line to the main line.
+    /// Continues an attempt to join a held-table queue to the main queue.
     pub(super) fn look_at_join(&mut self, myself: &ActorRef<DirectionMessage>) {
         self.rejoin(myself, Rejoiner::check);
     }
 
-    /// Tells the rejoiner where all lines are, and carries out its decision.
+    /// Gives the rejoiner the positions of all queues, and carries out its decision.
     fn rejoin(
         &mut self,
         myself: &ActorRef<DirectionMessage>,
@@ -263,7 +264,7 @@ impl DirectionState {
         }
     }
 
-    /// Stores that these statements are passed, before the line has got to them.
+    /// Stores that an operator has passed these statements, before the queue has reached them.
     pub(super) fn pass_statements(
         &self,
         line: LineId,
@@ -285,7 +286,7 @@ impl DirectionState {
                 Ok::<(), TargetError>(())
             };
             let stored = storing.await;
-            // A line reads its orders when it recovers.
+            // A queue reads its orders when it recovers.
             let _ = actor.cast(DirectionMessage::Retry(None));
             let _ = reply.send(stored.map_err(|error| error.to_string()));
         });

@@ -1,4 +1,5 @@
-//! The phase and the reason that a running direction shows.
+//! Derives the phase and the reason that a running direction shows, from the state of its pull, its shards
+//! and any copy.
 
 use weft_core::scn::Scn;
 use weft_core::sink::held_up::HeldUp;

@@ -1,5 +1,5 @@
-//! A statement that would stop the direction: an operator may have skipped it beforehand, and the target may have
-//! nothing of what it takes away.
+//! Handles a DDL statement that would stop the whole direction. The direction continues if an operator has
+//! skipped the statement in advance, or if the target has nothing that the statement would delete.
 
 use std::sync::Arc;
 
@@ -20,7 +20,8 @@ use crate::direction::message::DirectionMessage;
 use crate::task;
 
 impl DirectionState {
-    /// Looks into the statement that the scheduler stands at, if everything before it is applied.
+    /// Starts to examine the statement at which the scheduler has stopped, once everything before it is
+    /// applied.
     pub(super) fn look_at_statement(&mut self, myself: &ActorRef<DirectionMessage>) {
         let Life::Running(run) = &mut self.life else { return };
         let Some(delivery) = run.take_statement() else { return };
@@ -43,7 +44,7 @@ impl DirectionState {
         });
     }
 
-    /// Stops at the statement, or goes on behind it.
+    /// Stops at the statement, or continues after it.
     pub(super) fn judged(&mut self, myself: &ActorRef<DirectionMessage>, stop: Option<Stop>) {
         match (stop, &mut self.life) {
             (Some(stop), _) => self.stop(myself, stop),
@@ -55,7 +56,7 @@ impl DirectionState {
         }
     }
 
-    /// Skips the statement that it stopped at and all that wait behind it, each on the record.
+    /// Skips the current statement and all later ones up to `through`. Each is recorded in the conflict log.
     pub(super) fn skip_statements(
         &mut self,
         myself: &ActorRef<DirectionMessage>,
@@ -81,7 +82,7 @@ fn broken(scn: Scn, panicked: &Panicked) -> Stop {
     Stop { scn: Some(scn), reason, kind: StopKind::Broken }
 }
 
-/// Why the direction stops at the statement; None: it is skipped.
+/// Returns why the direction stops at the statement, or `None` if the statement is skipped.
 async fn judge(
     args: &Arc<DirectionArgs>,
     (scn, time): (Scn, Micros),

@@ -1,4 +1,6 @@
-//! A life of a line orders its changes by one set of [cascading keys](weft_core::cascade), and ends when the target has others.
+//! Loads and watches the target's [cascading foreign keys](weft_core::cascade) for one incarnation of a
+//! queue. An incarnation orders its changes by a fixed set of keys, so it restarts when the target's keys
+//! change.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,10 +20,11 @@ use crate::task;
 
 const LOOK_EVERY: Duration = Duration::from_secs(60);
 const UPGRADE_LOOK_EVERY: Duration = Duration::from_millis(200);
-/// MariaDB opens every table to tell its keys. It is asked for at most one part in so many of the time.
+/// MariaDB opens every table to list its keys. The pause is at least this many times as long as the last
+/// query.
 const REST_TIMES: u32 = 200;
 
-/// As the recovery has just found them.
+/// The cascades for a new incarnation, as the recovery has just found them.
 pub(super) fn of_life(args: &DirectionArgs, lines: &SideLines) -> LineCascades {
     let graph = args.target.cascades();
     let guard = args.holding.as_ref().filter(|_| !graph.is_empty()).and_then(|holding| {
@@ -39,8 +42,8 @@ pub(super) fn of_life(args: &DirectionArgs, lines: &SideLines) -> LineCascades {
     LineCascades { graph, guard }
 }
 
-/// Notices keys that somebody changes at the target alone. It is noticed sooner if the source has a statement about them, or
-/// changes a row of their table.
+/// Starts a task that notices keys which are changed only at the target. Such a change is noticed sooner if
+/// the source has a statement about the keys, or changes a row of their table.
 pub(super) fn watching(
     args: &DirectionArgs,
     line: &ActorRef<DirectionMessage>,
@@ -62,7 +65,7 @@ async fn watch(target: Arc<dyn Target>, line: ActorRef<DirectionMessage>, life: 
             sleep(rest).await;
         }
         let began = Instant::now();
-        // The shards report a target that does not answer.
+        // Errors are ignored, because the shards report an unreachable target.
         if target.has_other_cascades().await == Ok(true) {
             let _ = line.cast(DirectionMessage::Retry(Some(life)));
             return;

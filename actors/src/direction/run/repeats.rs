@@ -1,4 +1,5 @@
-//! Changes that may have been applied before a failover. Their tables are compared, and sums are protected from them.
+//! Handles changes that may already have been applied before a failover of the source. Their tables are
+//! marked as unverified, and a direction that adds up sums waits for an operator before it applies them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use super::Run;
 use crate::ports::Target;
 use crate::pulled::Pulled;
 
-/// How soon a doubt that the target did not store is tried again.
+/// The pause before another attempt to mark tables as unverified.
 const MARK_RETRY: Duration = Duration::from_secs(1);
 
 /// Keeps a direction that adds up sums from applying a change that is in doubt, unless an operator has decided about it.
@@ -80,7 +81,8 @@ impl RepeatWatch {
         RepeatWatch { repeats, rewind, transforms, target, adds_sums: guard.is_some(), stops }
     }
 
-    /// Returns once any doubt about these is stored at the target. Until then `tell` is given the reason why they wait.
+    /// Marks the tables that these changes put in doubt, and returns once the target has stored that. While
+    /// it fails, `tell` gets the reason.
     pub async fn look_at(&mut self, pulled: &mut [Pulled], tell: impl Fn(Pulled)) {
         let (mut compares, mut doubts_sums, mut rewound) = (false, false, Vec::new());
         let (graph, mut uncascaded) = (self.target.cascades(), Vec::new());

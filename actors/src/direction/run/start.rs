@@ -1,4 +1,5 @@
-//! What a life of a direction begins with: its shards, its pull and its scheduler.
+//! Starts an incarnation of a direction after its recovery: spawns the shards and the pull, and builds the
+//! intake and the scheduler.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -42,10 +43,11 @@ use crate::sink::shard::{Shard, ShardArgs};
 use crate::task;
 
 impl Run {
-    /// Starts the shards and the pull. `finds_broken`: see [`ShardArgs::finds_broken`]. `fuse` has counted in the lives before.
+    /// Starts the shards and the pull. For `finds_broken`, see [`ShardArgs::finds_broken`]. `fuse` is the
+    /// mass-delete guard with the counts of earlier incarnations.
     ///
     /// # Errors
-    /// When an actor cannot be spawned, which is a broken runtime.
+    /// An actor cannot be spawned, which means that the runtime is broken.
     pub async fn start(
         myself: &ActorRef<DirectionMessage>,
         args: &DirectionArgs,
@@ -138,7 +140,7 @@ impl Run {
     }
 }
 
-/// Starts the pull, and the task that passes on what it brings.
+/// Starts the pull, and the task that forwards its items to the actor.
 fn start_pull(
     myself: &ActorRef<DirectionMessage>,
     args: &DirectionArgs,
@@ -161,7 +163,7 @@ fn start_pull(
     (task::spawn(forward(pull, watch, myself.clone(), incarnation)), control)
 }
 
-/// Passes on what is pulled, in batches; ends with the direction, or says that the pull ended.
+/// Forwards the pulled items in batches, until the direction or the pull ends.
 async fn forward(
     mut pull: PullHandle,
     mut watch: RepeatWatch,
@@ -175,7 +177,7 @@ async fn forward(
             .look_at(&mut pulled, |trouble| _ = to.cast(DirectionMessage::Pulled(incarnation, vec![trouble])))
             .await;
         let message = match count {
-            // It goes on for ever, unless it panics.
+            // A pull ends only by panicking.
             0 => DirectionMessage::PullEnded(incarnation),
             _ => DirectionMessage::Pulled(incarnation, pulled),
         };
@@ -186,7 +188,8 @@ async fn forward(
     }
 }
 
-/// Only where Weft runs statements in both directions can rows be in flight towards a table that has changed before them.
+/// Rows can be in flight to a table that was already renamed or rekeyed only if Weft replicates DDL in both
+/// directions.
 fn rekeyer(args: &DirectionArgs) -> Option<Rekeyer> {
     let holding =
         args.holding.as_ref().filter(|holding| holding.two_way && holding.policy == DdlPolicy::Replicate)?;
@@ -238,7 +241,7 @@ fn shard_args(
         finds_broken: false,
         clock: args.clock.clone(),
         report: Arc::new(move |report| {
-            // The direction outlives its shards, but for the end of the node.
+            // The send fails only when the node shuts down, because the direction outlives its shards.
             let _ = to_channel.cast(DirectionMessage::Shard(incarnation, report));
         }),
     }

@@ -1,4 +1,5 @@
-//! One connection of a pull, from its welcome to its end.
+//! Runs one connection of a pull. It decodes the server's messages, delivers them to the consumer, sends
+//! credit, and detects a silent server.
 
 use std::time::Duration;
 
@@ -20,11 +21,11 @@ use crate::pace::KEEPALIVE;
 use crate::ports::{PeerError, PeerStream};
 use crate::pulled::Pulled;
 
-/// A connection that lived so long works, if there is nothing that it could bring.
+/// A connection that has nothing to deliver counts as working once it has lasted this long.
 const PROVEN_AFTER: Duration = Duration::from_secs(5);
 
-/// As [`SOURCE_SILENT_MAX`], where another node serves the source better by now, as the present one is thought
-/// dead. That alone is no reason to leave it: it may be heard here and not by those who think so.
+/// Replaces [`SOURCE_SILENT_MAX`] when gossip considers the current node dead and prefers another. Gossip
+/// alone is no reason to switch, because this node may still reach a node that the others cannot.
 const SILENT_ELSEWHERE_MAX: Duration = Duration::from_millis(1500);
 
 /// Why a connection ended, or was never made.
@@ -38,16 +39,16 @@ pub(super) struct Ended {
 pub(super) enum EndKind {
     Unreachable,
     Refused,
-    /// Refused for a cause that may pass by itself.
+    /// The pull was refused for a temporary reason.
     NotNow,
-    /// Nothing came for too long.
+    /// Nothing was received for too long.
     Silent,
-    /// What came was not what must come.
+    /// An unexpected message was received.
     Protocol,
 }
 
 impl EndKind {
-    /// All that metrics distinguish.
+    /// The kinds that have their own label value in the metrics.
     pub(super) const COUNTED: [EndKind; 4] =
         [EndKind::Unreachable, EndKind::Refused, EndKind::Silent, EndKind::Protocol];
 
@@ -119,7 +120,7 @@ impl From<PeerError> for Stop {
 
 /// One connection.
 pub(super) struct PullSession {
-    /// Where it leads.
+    /// The address of the source's node.
     address: String,
     stream: Box<dyn PeerStream>,
     welcome: bool,
@@ -156,7 +157,7 @@ impl PullSession {
         }
     }
 
-    /// Hands over what comes until the connection ends; `is_proven` is set once the pull works.
+    /// Delivers items until the connection ends. `is_proven` is set once the pull works.
     pub(super) async fn run(
         mut self,
         puller: &mut Puller,
@@ -177,7 +178,7 @@ impl PullSession {
         }
     }
 
-    /// Takes one message; true if it proves that the pull works.
+    /// Processes one message. Returns true if it proves that the pull works.
     async fn step(&mut self, puller: &mut Puller) -> Result<bool, Stop> {
         let message = loop {
             tokio::select! {
@@ -195,7 +196,7 @@ impl PullSession {
         self.take(puller, message).await
     }
 
-    /// Gives a node up that is silent for too long.
+    /// Ends the connection if the node has been silent for too long.
     fn listen(&mut self, puller: &Puller) -> Result<(), Stop> {
         let silent_for = self.silence.look(self.stream.bytes_received());
         if silent_for < SILENT_ELSEWHERE_MAX {
@@ -240,11 +241,12 @@ impl PullSession {
             FromServer::Progress { scn, source_time, sent_at, behind_bytes } => {
                 let before = puller.incoming.position();
                 puller.incoming.progress(scn).map_err(Ended::protocol)?;
-                // A server that fails at its first read says progress too, for as long as that read takes.
+                // A server whose first read will fail also sends progress, for as long as that read takes.
                 let owes_nothing = behind_bytes == 0 || puller.window.is_shut();
                 let is_idle = owes_nothing && self.opened.elapsed() >= PROVEN_AFTER;
                 let is_proven = puller.incoming.position() > before || is_idle;
-                // To the consumer progress says that the trouble is over, so that it has to be told again if it is not.
+                // The consumer takes progress for the end of a failure, so a failure that continues must be
+                // reported again.
                 if is_proven || !puller.trouble.as_ref().is_some_and(Ended::is_refusal) {
                     puller.trouble = None;
                     self.hand_over(puller, Pulled::Progress { scn, source_time, sent_at, behind_bytes })
@@ -274,7 +276,7 @@ impl PullSession {
     async fn take_frames(&mut self, puller: &mut Puller, mut frames: Bytes) -> Result<(), Stop> {
         self.is_credit_late = false;
         self.bytes.increment(frames.len() as u64);
-        // With little to do a message has a few changes, and nothing waits behind it.
+        // Without a backlog, a message has only a few changes and no other message waits after it.
         let is_backlog = frames.len() >= FRAMES_BYTES / 2;
         while let Some(frame) = frame::split_first(&mut frames).map_err(Ended::protocol)? {
             let length = frame.len() as u64;
@@ -287,15 +289,14 @@ impl PullSession {
             self.hand_over(puller, Pulled::Delivery(delivery.into(), length)).await?;
         }
         if is_backlog {
-            // Who waits for them may have been woken on this thread, and runs on no other: not while this task
-            // reads on, for which there may always be more.
+            // The consumer may have been woken on this thread, and cannot run while this task keeps reading.
             tokio::task::yield_now().await;
         }
         Ok(())
     }
 
-    /// Hands over, keeping the connection alive while the consumer takes its time. What was received
-    /// is never dropped: a connection that fails meanwhile is noticed by the next step.
+    /// Delivers an item, and keeps the connection alive while the consumer is busy. The item is never
+    /// dropped. If the connection fails meanwhile, that is reported afterwards.
     async fn hand_over(&mut self, puller: &mut Puller, pulled: Pulled) -> Result<(), Stop> {
         let pulled = match puller.output.try_send(pulled) {
             Ok(()) => return Ok(()),

@@ -1,4 +1,4 @@
-//! Calls over connections that are kept.
+//! Tests request-reply calls between nodes, and the reuse of their connections.
 
 use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::time::Duration;

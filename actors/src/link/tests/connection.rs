@@ -1,4 +1,4 @@
-//! Greeting, refusing, and noticing a peer that is gone.
+//! Tests the handshake between nodes, its refusals, and the detection of a silent peer.
 
 use std::time::Duration;
 

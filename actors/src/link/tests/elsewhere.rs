@@ -1,4 +1,4 @@
-//! A source whose nodes die, and is served by others then.
+//! Tests that a pull switches to another node when the node that serves its source dies or falls silent.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Pulls from a node that copies the source: what it cannot serve is another node's.
+//! Tests pulls from a follower, which must send the client to another node for anything that it cannot serve.
 
 use std::time::Duration;
 
@@ -76,7 +76,7 @@ async fn what_the_source_passes_on_comes_from_its_master_alone() {
     assert!(first(&mut served).await.is_err(), "the node is not the master any more");
 }
 
-/// The node made a first copy meanwhile, of a history that numbers its tables the other way, and captures now.
+/// The node has meanwhile copied a history that numbers its tables differently, and has begun to capture.
 #[tokio::test(start_paused = true)]
 async fn a_reader_that_stood_while_the_history_was_replaced_gets_its_rows_with_their_own_tables() {
     let fixture = follower();

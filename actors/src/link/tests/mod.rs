@@ -1,4 +1,4 @@
-//! Both sides together, over pipes, on paused time.
+//! The fixture for testing both sides of the peer link together, over in-memory pipes and on paused time.
 
 mod calls;
 mod connection;
@@ -54,7 +54,7 @@ pub(super) struct Fixture {
     pub(super) server: LinkServer,
 }
 
-/// Stands for the source instance: what the buffer forgot, and where channels begin.
+/// A mock of the source instance, which serves refills and the starts of channels.
 #[derive(Clone, Default)]
 pub(super) struct SourceHistory {
     pub(super) forgotten: Arc<Mutex<Vec<FrameRef>>>,

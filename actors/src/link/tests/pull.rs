@@ -1,4 +1,4 @@
-//! The puller towards its consumer.
+//! Tests what a puller delivers to its consumer, and its flow control.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -68,7 +68,7 @@ async fn a_consumer_that_gives_nothing_back_holds_one_window_and_then_goes_on() 
     }
 }
 
-/// What waits for a slow target is no more than it needs, whatever may be in flight.
+/// No more is queued for a slow target than it needs, however large the window may become.
 #[tokio::test(start_paused = true)]
 async fn a_window_becomes_longer_only_when_the_consumer_asks() {
     const MIB: u64 = 1 << 20;
@@ -146,7 +146,7 @@ impl Peers for Rushing {
     }
 }
 
-/// Its thread could do nothing else before: a direction that is resumed had its first rows late.
+/// The puller once blocked its thread, so a resumed direction got its first rows late.
 #[tokio::test(start_paused = true)]
 async fn a_consumer_that_waits_gets_the_first_frames_before_all_are_read() {
     let fixture = Fixture::new();
@@ -191,7 +191,7 @@ async fn a_node_that_does_not_read_the_source_says_so_compressed_or_not() {
     }
 }
 
-/// A slow line: the server's bytes come in drops.
+/// A slow link, on which the server's bytes arrive a few at a time.
 struct SlowLine(LinkServer);
 
 impl Peers for SlowLine {

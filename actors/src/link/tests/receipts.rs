@@ -1,4 +1,5 @@
-//! A source's database and its nodes have lost the same commits, which only the reader still has.
+//! Tests that a pull is refused if the source's database and its nodes have lost commits that the reader has
+//! already received.
 
 use weft_core::flavour::Flavour;
 use weft_core::gtid::Gtid;

@@ -1,4 +1,5 @@
-//! A direction shows what its pull said last. While it is refused, that is the refusal.
+//! Tests that a refusal stays the last item of a pull for as long as it applies, because a direction shows
+//! the last item as its status.
 
 use tokio::time::{Instant, timeout_at};
 use weft_core::stop::{Reason, StopCode};
@@ -26,7 +27,7 @@ impl Peers for NamedNodes {
     }
 }
 
-/// A node whose buffer begins behind 6, and whose source has nothing older.
+/// A node whose buffer starts after transaction 6, and whose source has nothing older.
 fn purged() -> Fixture {
     let fixture = Fixture::new();
     fixture.append(1..=9, 10);
@@ -40,7 +41,7 @@ fn peers(fixture: &Fixture) -> Arc<PipePeers> {
     PipePeers::new(fixture.server.clone(), 4096, [])
 }
 
-/// The first refusal, behind which nothing may be said for minutes.
+/// Returns the first refusal, and asserts that nothing follows it for minutes.
 async fn lasting_refusal(mut handle: PullHandle) -> Reason {
     let (end, mut refusal) = (Instant::now() + Duration::from_secs(300), None);
     while let Ok(Some(pulled)) = timeout_at(end, handle.pulled.recv()).await {
@@ -52,7 +53,7 @@ async fn lasting_refusal(mut handle: PullHandle) -> Reason {
     refusal.expect("it is refused")
 }
 
-/// The direction took the progress for the end of its trouble, was not told again, and was "running" from then on.
+/// The direction once took the progress for the end of the refusal, and was shown as running from then on.
 #[tokio::test(start_paused = true)]
 async fn progress_that_comes_before_each_refusal_does_not_hide_it() {
     for seconds in [1, 6, 60] {
@@ -63,7 +64,7 @@ async fn progress_that_comes_before_each_refusal_does_not_hide_it() {
     }
 }
 
-/// The direction saw a connection end again and again, and ran with a trouble of the network.
+/// The direction once saw only connections that ended, and reported a network problem.
 #[tokio::test(start_paused = true)]
 async fn a_server_that_panics_refuses_and_says_why() {
     let fixture = purged();
@@ -73,7 +74,7 @@ async fn a_server_that_panics_refuses_and_says_why() {
     assert!(reason.text.contains("node sh-1") && reason.text.contains("an invariant is broken"), "{reason}");
 }
 
-/// Whether a refusal stands after ten seconds more; None: nothing was said of that.
+/// Whether the pull is still refused after ten more seconds, or `None` if nothing was reported.
 async fn is_refused(handle: &mut PullHandle) -> Option<bool> {
     let (end, mut last) = (Instant::now() + Duration::from_secs(10), None);
     while let Ok(Some(pulled)) = timeout_at(end, handle.pulled.recv()).await {
@@ -96,7 +97,7 @@ async fn a_refusal_ends_though_the_source_has_nothing_new() {
     assert_eq!(is_refused(&mut pull).await, Some(false));
 }
 
-/// As that of a delayed direction does, for hours.
+/// The window of a delayed direction stays full for hours.
 #[tokio::test(start_paused = true)]
 async fn a_refusal_ends_though_the_window_stays_full() {
     let fixture = purged();

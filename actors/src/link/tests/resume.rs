@@ -1,4 +1,4 @@
-//! Connections that break anywhere: nothing is lost and nothing comes twice.
+//! Tests that a pull neither loses nor repeats a change, wherever its connections break.
 
 use std::time::Duration;
 

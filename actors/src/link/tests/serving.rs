@@ -1,4 +1,4 @@
-//! What the serving side sends, message by message.
+//! Tests the messages that the server of a pull sends, one by one.
 
 use std::time::Duration;
 
@@ -180,7 +180,8 @@ async fn a_refill_that_fails_is_refused_with_the_cause_and_may_be_tried_again() 
     assert!(reason.code == StopCode::BufferOverrun && reason.text.contains("binlog purged"), "{reason}");
 }
 
-/// All were worked out first. The client gave the silent node up meanwhile, and each new connection began with them again.
+/// The server once prepared all entries first. The client gave up the silent node meanwhile, and each new
+/// connection started over.
 #[tokio::test(start_paused = true)]
 async fn the_tables_of_one_transaction_are_told_a_few_at_a_time_and_nothing_comes_between() {
     let fixture = Fixture::new();

@@ -1,4 +1,5 @@
-//! The leader plans who serves which instance and takes removed nodes out, and has the group agree.
+//! The leader's planning loop. It assigns each instance to a node, proposes the changes to the Raft group,
+//! and takes removed nodes out of the group.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,23 +12,24 @@ use super::members::{CHANGE_MAX, HEARD_WITHIN};
 use crate::metrics;
 use crate::site::message::{Answer, Declined, Order};
 
-/// Says what is known of the site's nodes and instances. Who lives and in which zone is the group's to
-/// say, whatever is filled in here.
+/// Returns what is known about the site's nodes and instances. The group overwrites each node's liveness and
+/// zone.
 pub type GatherFacts = Arc<dyn Fn() -> Facts + Send + Sync>;
 
 impl Group {
-    /// Plans from now on, whenever this node leads. To be called once.
+    /// Starts the planning loop, which acts whenever this node is the leader. Call it only once.
     pub fn coordinate(&self, gather: GatherFacts) {
         let gather = self.0.gather.get_or_init(|| gather);
         self.spawn(coordinate(self.clone(), gather.clone()));
     }
 
-    /// The facts as any node has them: see [`Hearsay::facts`](weft_core::site::claim::Hearsay::facts).
+    /// The facts as any node knows them from gossip. See
+    /// [`Hearsay::facts`](weft_core::site::claim::Hearsay::facts).
     pub fn hearsay(&self) -> Facts {
         self.of_members(self.0.gather.get().map(|gather| gather()).unwrap_or_default())
     }
 
-    /// Who is no member has no lease, and so serves nothing.
+    /// Restricts the facts to members, because other nodes have no lease and can serve nothing.
     fn of_members(&self, mut facts: Facts) -> Facts {
         let mut known = std::mem::take(&mut facts.nodes);
         let members = self.0.raft.metrics().borrow().membership_config.clone();
@@ -40,7 +42,8 @@ impl Group {
         facts
     }
 
-    /// The facts with what the group knows itself; None: this node does not plan now.
+    /// The facts, with each node's liveness as the leader sees it. Returns `None` if this node may not plan
+    /// now.
     fn facts(&self, gather: &GatherFacts) -> Option<Facts> {
         let shared = &self.0.shared;
         let members = self.0.raft.metrics().borrow().membership_config.clone();
@@ -68,7 +71,7 @@ impl Group {
         removal(facts, &self.0.state.borrow(), &voters)
     }
 
-    /// Answers an operator's node that asks why the removed are still there.
+    /// Replies to the question why removed nodes are still members.
     pub(super) fn keeps_removed(&self) -> Result<Answer, Declined> {
         let facts = self.0.gather.get().and_then(|gather| self.facts(gather));
         let facts = facts.ok_or_else(|| Declined::Busy("it has only just become the leader".to_owned()))?;
@@ -91,7 +94,7 @@ async fn coordinate(group: Group, gather: GatherFacts) {
                 match group.lead(Order::Propose(command)).await {
                     Answer::Verdict(CommandVerdict::Changed) => assignments.increment(1),
                     Answer::Verdict(CommandVerdict::Unchanged) => {}
-                    // The next plan is made on what holds then.
+                    // The next plan starts from the state at that time.
                     other => tracing::debug!(?other, "the site did not carry out a planned assignment"),
                 }
             }

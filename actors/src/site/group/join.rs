@@ -1,4 +1,5 @@
-//! A node without a past finds the group of its site, or founds it with others.
+//! Lets a node without Raft state join the group of its site, or bootstrap that group together with the other
+//! new nodes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -71,7 +72,7 @@ async fn ask_all(group: &Group, listed: &[Member]) -> BTreeMap<NodeId, FoundingS
     let answers = join_all(others.map(async |member| {
         match shared.ask(member, Request::Standing { asks: shared.own.id() }, ASK_MAX).await {
             Ok(Answer::Standing(standing)) => {
-                // One that was only heard of may know the leader.
+                // The address is recorded, because a node that is known only from gossip may know the leader.
                 shared.directory().says(member);
                 Some((member.id(), standing))
             }
@@ -86,13 +87,14 @@ async fn found(group: &Group, members: Vec<Member>) {
     tracing::info!(site = group.0.shared.site, nodes = names.join(", "), "creating the site's Raft group");
     enter(group, GroupId::founded_by(&members)).await;
     let members: BTreeMap<NodeId, Member> = members.into_iter().map(|member| (member.id(), member)).collect();
-    // All who found it do the same; one that another reached first has its log from there.
+    // All bootstrapping nodes make this call. It fails on a node that has already received the log from
+    // another.
     if let Err(cause) = group.0.raft.initialize(members).await {
         tracing::debug!(%cause, "another node has already created the site's Raft group");
     }
 }
 
-/// From here on the node votes and holds entries.
+/// Stores the group's id. From then on the node votes and accepts entries.
 async fn enter(group: &Group, id: GroupId) {
     let values = vec![(GROUP, json(&id))];
     persist(&group.0.disk, DiskChange { values, ..DiskChange::default() }).await;

@@ -1,4 +1,6 @@
-//! The leader takes nodes in and out, and finishes what was left half done; every node says where it is.
+//! Changes the members of the site's Raft group. The leader adds and removes nodes, promotes learners to
+//! voters, and finishes interrupted changes. Every other node reports its address when it has moved or has
+//! lost contact.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,17 +17,19 @@ use crate::site::message::{Answer, Declined, Order};
 
 /// A learner that lacks at most so many entries becomes a voter.
 const ENTRIES_BEHIND_MAX: u64 = 10;
-/// One that was not heard for longer does not: it would only count against the majority.
+/// A learner that has been silent for longer is not promoted, because it would only make a majority harder to
+/// reach.
 pub(super) const HEARD_WITHIN: Duration = Duration::from_millis(500);
 pub(super) const CHANGE_MAX: Duration = Duration::from_secs(5);
-/// How long a node hears no leader before it asks whether it is still a member; and how often it asks.
+/// A node that has heard no leader for this long asks whether it is still a member, and repeats that at this
+/// interval.
 const ASK_AFTER: Duration = Duration::from_secs(3);
-/// How often a removed node asks whether it is wanted again.
+/// How often a removed node asks whether it has been added again.
 pub(super) const ASK_REMOVED_EVERY: Duration = Duration::from_secs(5);
 
 impl Group {
-    /// Takes in a node without a past, first as a learner. If it was a member, it is so no more: what it
-    /// had promised is lost with its past, and must not count.
+    /// Adds a node without Raft state, at first as a learner. If it was a member, it is removed first,
+    /// because it has lost its votes and entries and must not be counted for them.
     pub(super) async fn admit(&self, member: Member) -> Result<Answer, Declined> {
         self.refuse_removed(&member)?;
         let _one = self.0.changes.lock().await;
@@ -42,8 +46,8 @@ impl Group {
         Ok(Answer::Admitted(group))
     }
 
-    /// Notes where a member is now. One that was removed and is wanted again comes back with what it promised and
-    /// holds, as after a long absence.
+    /// Records a member's current address. A removed node that is added again keeps its votes and entries, as
+    /// after a long outage.
     pub(super) async fn present(&self, member: Member) -> Result<Answer, Declined> {
         let _one = self.0.changes.lock().await;
         let (id, members) = (member.id(), self.0.raft.metrics().borrow().membership_config.clone());
@@ -67,7 +71,7 @@ impl Group {
         if self.0.state.borrow().removed.contains(&member.name) { Err(Declined::Removed) } else { Ok(()) }
     }
 
-    /// Takes members out for good, this node perhaps among them.
+    /// Removes members permanently. This node may be one of them.
     pub(super) async fn take_out(&self, names: &BTreeSet<String>) -> Result<(), Declined> {
         let _one = self.0.changes.lock().await;
         self.drop_members(names.iter().map(|name| NodeId::of(name)).collect()).await?;
@@ -81,7 +85,7 @@ impl Group {
         let voters = members.voter_ids().filter(|voter| ids.contains(voter)).collect::<BTreeSet<_>>();
         let known = members.nodes().map(|(id, _)| *id).filter(|id| ids.contains(id) && !voters.contains(id));
         let learners = known.collect::<BTreeSet<_>>();
-        // First: with the voters this node may go.
+        // Learners are removed first, because this node may be among the voters to remove.
         if !learners.is_empty() {
             self.change(ChangeMembers::RemoveNodes(learners), true).await?;
         }
@@ -106,7 +110,8 @@ impl Group {
     }
 }
 
-/// The leader makes voters of those that joined; the others see to it that the group knows them.
+/// Runs forever. The leader promotes new nodes to voters, and the other nodes make sure that the group knows
+/// them.
 pub(super) async fn tend(group: Group) {
     let timing = group.0.shared.timing;
     let (mut heard, mut said) = (Instant::now(), None);
@@ -119,7 +124,7 @@ pub(super) async fn tend(group: Group) {
             finish_changes(&group, &metrics).await;
         }
         let own = &group.0.shared.own;
-        // A node that knows that it is to go asks as soon as it hears nothing any more.
+        // A node that knows of its removal asks as soon as it loses contact.
         let is_removed = group.0.state.borrow().removed.contains(&own.name);
         let ask_after = if is_removed { timing.plan_every } else { ASK_AFTER };
         let known = metrics.membership_config.membership().get_node(&own.id());
@@ -134,7 +139,7 @@ pub(super) async fn tend(group: Group) {
                     tokio::time::sleep(ASK_REMOVED_EVERY).await;
                 }
                 Err(OrderError::NoLeader { .. }) => {}
-                // Until somebody sees to it, and so said once.
+                // The error lasts until an operator fixes it, so it is logged only once.
                 Err(error) if said.as_ref() != Some(&error) => {
                     tracing::error!(site = group.0.shared.site, "{error}");
                     said = Some(error);
@@ -146,7 +151,7 @@ pub(super) async fn tend(group: Group) {
     }
 }
 
-/// The first leader does it.
+/// Gives the group a random bootstrap id. The first leader does this.
 async fn name_founding(group: &Group) {
     if group.0.shared.founding().is_none() {
         let founding = Founding(rand::random());
@@ -155,7 +160,7 @@ async fn name_founding(group: &Group) {
     }
 }
 
-/// A change that its leader did not finish, or a learner that has caught up.
+/// Finishes a membership change that an earlier leader began, or promotes a learner that has caught up.
 async fn finish_changes(group: &Group, metrics: &RaftMetrics) {
     let members = metrics.membership_config.membership();
     let sets = members.get_joint_config();
@@ -172,7 +177,7 @@ async fn finish_changes(group: &Group, metrics: &RaftMetrics) {
     }
 }
 
-/// Whether the learner has caught up; one that was removed meanwhile is on its way out.
+/// Whether the learner has caught up, and has not been removed meanwhile.
 fn may_vote(group: &Group, metrics: &RaftMetrics, learner: NodeId) -> bool {
     let shared = &group.0.shared;
     let members = metrics.membership_config.membership();

@@ -1,4 +1,5 @@
-//! Commands and reads, from any node, carried out by the leader.
+//! Lets any node propose a command or read the site's state. The request is forwarded to the leader, and
+//! retried until it succeeds or times out.
 
 use std::time::Duration;
 
@@ -10,12 +11,12 @@ use super::{Group, is_leader};
 use crate::site::message::{Answer, Declined, Order, Request};
 use crate::site::shared::AskError;
 
-/// The longest that one attempt at the leader takes.
+/// The timeout of one attempt.
 const ATTEMPT_MAX: Duration = Duration::from_secs(2);
-/// Between attempts.
+/// The pause between attempts.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// An order that was not carried out, as far as is known: one that changes something may still be.
+/// A request to the leader has failed. A command may still take effect later.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OrderError {
     #[error(
@@ -25,24 +26,24 @@ pub enum OrderError {
     NoLeader { site: String, last: String },
     #[error("{0}")]
     Refused(String),
-    /// A majority of the site lost its disks while this node was away, and began anew.
+    /// A majority of the site lost its disks while this node was down, and bootstrapped a new group.
     #[error(
         "node {node} belongs to another Raft group of site {site}, which was created separately from this \
          node's group; if that other group is the correct one, stop this node, delete the file raft in its \
          data directory, and start it again"
     )]
     OtherGroup { site: String, node: String },
-    /// Of this node itself, which asked to be a member.
+    /// This node has asked to be a member, but was removed.
     #[error("node {0} was removed from its site")]
     Removed(String),
 }
 
 impl Group {
-    /// Has the group carry out a command, and gives what became of it. It may be proposed more than once
-    /// underway, which does no more than once.
+    /// Has the group carry out a command, and returns the result. Retries may propose it more than once,
+    /// which has the same effect as once.
     ///
     /// # Errors
-    /// There is no leader for long.
+    /// No leader was reached in time.
     pub async fn propose(&self, command: SiteCommand) -> Result<CommandVerdict, OrderError> {
         match self.on_leader(Order::Propose(command)).await? {
             Answer::Verdict(verdict) => Ok(verdict),
@@ -50,10 +51,10 @@ impl Group {
         }
     }
 
-    /// The state with everything that was agreed before this call.
+    /// Returns the state, including everything that was agreed before this call.
     ///
     /// # Errors
-    /// There is no leader for long.
+    /// No leader was reached in time.
     pub async fn read(&self) -> Result<SiteState, OrderError> {
         match self.on_leader(Order::Read).await? {
             Answer::State(state) => Ok(state),
@@ -61,10 +62,10 @@ impl Group {
         }
     }
 
-    /// Why nodes that were removed are members still, and what to do; None: all are out.
+    /// Returns why removed nodes are still members and what to do, or `None` if none is.
     ///
     /// # Errors
-    /// There is no leader for long.
+    /// No leader was reached in time.
     pub async fn what_keeps_removed(&self) -> Result<Option<String>, OrderError> {
         match self.on_leader(Order::WhatKeepsRemoved).await? {
             Answer::KeepsRemoved(why) => Ok(why),
@@ -72,7 +73,7 @@ impl Group {
         }
     }
 
-    /// Finds the leader and has it carry out the order; tries again until it is, or time is up.
+    /// Finds the leader and has it carry out the request. It retries until that succeeds or the time is up.
     pub(super) async fn on_leader(&self, order: Order) -> Result<Answer, OrderError> {
         let shared = &self.0.shared;
         let deadline = Instant::now() + shared.timing.order_max;
@@ -114,7 +115,8 @@ impl Group {
         })
     }
 
-    /// The leader, as far as this node knows; else the others in turn, as one of them may know.
+    /// The node to ask next. It alternates between the known leader and the other nodes, which may know a
+    /// newer one.
     fn who_may_lead(&self, turn: usize) -> Option<Member> {
         let shared = &self.0.shared;
         let leader = self.0.raft.metrics().borrow().current_leader;

@@ -1,4 +1,5 @@
-//! Answers what other members ask.
+//! Handles the requests from other nodes of the site: Raft messages, questions of new nodes, and commands for
+//! the leader.
 
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use weft_core::site::contact::Grant;
@@ -24,7 +25,8 @@ impl Group {
         json(&answer)
     }
 
-    /// Nodes of one group talk with each other; those without a past may ask what there is, and to join.
+    /// Only nodes of the same group are served. A node without Raft state may ask for this node's state, and
+    /// ask to join.
     fn admissible(&self, question: &Question) -> Result<(), Declined> {
         let own = self.0.shared.group();
         match (&question.request, question.group) {
@@ -36,7 +38,7 @@ impl Group {
         }
     }
 
-    /// The asking node's group has the same founders by name, and is another one all the same.
+    /// Whether the other node's group was bootstrapped separately, although by nodes with the same names.
     fn is_founded_apart(&self, founding: Option<Founding>) -> bool {
         founding.zip(self.0.shared.founding()).is_some_and(|(theirs, own)| theirs != own)
     }
@@ -78,7 +80,7 @@ impl Group {
         Ok(Answer::Append { answer, stamp: now })
     }
 
-    /// Whether this node hears a leader, or is one that others hear.
+    /// Whether this node has recently heard a leader, or is a leader with a lease.
     fn is_led(&self) -> bool {
         let shared = &self.0.shared;
         let leads = is_leader(&self.0.raft.metrics().borrow()) && self.has_lease();
@@ -91,7 +93,7 @@ impl Group {
         let Some(group) = shared.group() else { return FoundingState::New { listed: shared.listed.clone() } };
         let metrics = self.0.raft.metrics().borrow().clone();
         let members = metrics.membership_config.membership();
-        // The first entry names the founders; a leader adds the second.
+        // The first entry names the bootstrapping nodes, and the first leader adds the second.
         if metrics.last_log_index == Some(0) && metrics.last_applied.is_none() {
             FoundingState::Founding { members: members.nodes().map(|(_, member)| member.clone()).collect() }
         } else {

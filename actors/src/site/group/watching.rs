@@ -1,4 +1,5 @@
-//! Watches the lease, and whether to stand for election.
+//! Two background tasks of the site's Raft group. One publishes the node's lease and its view of the group.
+//! The other allows an election only while a majority hears no leader, like Raft's pre-vote.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use crate::metrics;
 use crate::site::RaftMetrics;
 use crate::site::message::{Answer, Request};
 
-/// Nothing is due: only news wake the watch.
+/// The sleep while no lease can expire, so that only events wake the task.
 const FOR_LONG: Duration = Duration::from_secs(3600);
 
 /// Publishes the view and the lease, as soon as either changes.
@@ -26,11 +27,11 @@ pub(super) async fn watch(group: Group) {
         let has_lease = group.refresh(&seen);
         publish(&group, &seen, has_lease);
         let term = is_leader(&seen).then_some(seen.current_term);
-        // Without waiting for the next heartbeat: a first answer gives the leader its lease, a second
-        // question gives the others theirs.
+        // Heartbeats are sent at once. The first reply gives the leader its lease, and a second heartbeat
+        // grants the others theirs.
         let owes_grant = answered && shared.contacts().owes_grant(shared.now());
         if term.is_some() && (term != term_led || owes_grant) {
-            // Fails only where the core is gone, which the metrics tell.
+            // This fails only if the Raft task has ended, which the metrics channel reports.
             let _ = raft.trigger().heartbeat().await;
         }
         answered = false;
@@ -79,8 +80,8 @@ pub(super) fn publish(group: &Group, seen: &RaftMetrics, has_lease: bool) {
     });
 }
 
-/// Lets this node stand for election only while a majority hears no leader. Otherwise one that was cut off
-/// or stopped would come back with a greater term and unseat a leader that everyone else follows.
+/// Lets this node stand for election only while a majority hears no leader. Otherwise a node that was cut off
+/// or suspended would return with a higher term, and depose a leader that all others follow.
 pub(super) async fn stand(group: Group) {
     let every = group.0.shared.timing.heartbeat;
     loop {

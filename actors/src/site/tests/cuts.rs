@@ -1,8 +1,8 @@
-//! Nodes that die or are cut off.
+//! Tests a site's Raft group when nodes die or the network is partitioned.
 
 use super::*;
 
-/// Where each node stands after a site of these was cut in two, once nothing moves any more.
+/// Partitions a site into two parts, and returns the leader that each node sees once the group is stable.
 async fn after_split(here: &[&str], there: &[&str]) -> (TestSite, Vec<Option<String>>) {
     let names = [here, there].concat();
     let site = TestSite::of(&names).await;

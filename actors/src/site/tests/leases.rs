@@ -1,4 +1,5 @@
-//! Leases while leaders come and go.
+//! Tests that leases last through a change of leader, and expire in time on a node that is cut off or
+//! suspended.
 
 use tokio::sync::watch;
 
@@ -30,7 +31,7 @@ async fn followers_keep_their_leases_when_the_leader_dies() {
     assert!(worst <= Duration::from_millis(100), "{worst:?}");
 }
 
-/// What a node sees that was stopped (SIGSTOP, a frozen machine) and goes on.
+/// The node was suspended, by SIGSTOP or a frozen machine, and now continues.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_was_stopped_has_no_lease_at_its_first_look_at_the_clock() {
     let site = TestSite::of(&["a", "b", "c"]).await;
@@ -67,7 +68,7 @@ async fn a_node_whose_answers_are_lost_loses_its_lease_too() {
     assert!(site.group(&leader).heard()[lone] < Duration::from_millis(1800));
 }
 
-/// It waited five seconds for an answer, and served on beside the node that took over.
+/// The node once waited five seconds for a reply, and kept serving next to the node that had taken over.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_is_cut_off_while_it_says_that_it_is_back_serves_no_longer_than_its_lease() {
     let site = TestSite::of(&["a", "b", "c"]).await;

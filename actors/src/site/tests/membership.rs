@@ -1,4 +1,4 @@
-//! Nodes that come, move, lose their disks and leave.
+//! Tests a site's Raft group when nodes join, change their address or lose their disks.
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use super::*;
 use crate::ports::CallError;
 
-/// The others hear the questions of this node late that have this in them.
+/// Delays this node's requests that contain the given text.
 struct SlowAnswers(Arc<dyn Calls>, &'static str);
 
 impl Calls for SlowAnswers {
@@ -49,7 +49,7 @@ async fn a_fourth_node_joins_and_nobody_is_restarted() {
     assert!(site.group("d").propose(drain("d")).await.is_ok());
 }
 
-/// It took itself for the only node of its site until it had looked around, and the site took its file.
+/// A restarted node once briefly took itself for the only node, so the site adopted its configuration file.
 #[tokio::test(start_paused = true)]
 async fn a_member_that_is_started_again_knows_the_others_at_once() {
     let mut site = TestSite::of(&["a", "b", "c"]).await;
@@ -97,7 +97,7 @@ async fn a_majority_founds_the_group_after_some_patience_and_the_last_one_joins_
     site.until_members(&["a", "b", "c"]).await;
 }
 
-/// It answered the others that it is new, and was a moment too late to found the group with them.
+/// The node told the others that it was new, but was a moment too late to bootstrap the group with them.
 #[tokio::test(start_paused = true)]
 async fn a_founder_that_comes_late_counts_at_once() {
     let mut site = TestSite { listed: ["a", "b", "c"].map(member).to_vec(), ..TestSite::default() };
@@ -136,8 +136,8 @@ async fn a_node_that_moved_is_found_at_its_new_address() {
     site.until("the group agrees where it is", || site.view("a").members.contains(&moved)).await;
 }
 
-/// Node c was down, and holds what the site had agreed: with a greater term and a longer log than the group that the
-/// others founded anew, under the same names.
+/// Node c was down and has the site's old state. Its term and log exceed those of the group that the others
+/// have bootstrapped since under the same names.
 #[tokio::test(start_paused = true)]
 async fn a_node_of_the_group_before_does_not_mix_with_the_one_that_a_majority_without_disks_founded() {
     let names = ["a", "b", "c"];
@@ -162,7 +162,7 @@ async fn a_node_of_the_group_before_does_not_mix_with_the_one_that_a_majority_wi
     assert!(!site.group("c").has_lease());
     let refused = site.group("c").read().await.expect_err("it is of another group").to_string();
     assert!(refused.contains("delete the file raft"), "{refused}");
-    // What it says helps.
+    // The advice in its error message works.
     site.kill("c").await;
     site.start("c").await;
     site.until_members(&names).await;

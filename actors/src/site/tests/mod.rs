@@ -1,4 +1,5 @@
-//! Groups of several nodes in one process, on paused time.
+//! The fixture and the basic tests for a site's Raft group, with several nodes in one process and on paused
+//! time.
 
 mod cuts;
 mod leases;

@@ -1,4 +1,4 @@
-//! Nodes that are removed for good, and some that come back.
+//! Tests the removal of nodes from a site, and their return.
 
 use super::*;
 
@@ -27,7 +27,8 @@ fn others<'a>(names: &[&'a str], gone: &[&str]) -> Vec<&'a str> {
     names.iter().copied().filter(|name| !gone.contains(name)).collect()
 }
 
-/// Whoever it is: the one that serves, the one that leads, and any other; asked for at itself.
+/// The removed node may be the serving node, the leader or any other, and the removal is requested at that
+/// node.
 #[tokio::test(start_paused = true)]
 async fn a_site_shrinks_node_by_node_to_one_that_goes_on() {
     for first in ["a", "b", "c"] {
@@ -58,7 +59,7 @@ async fn a_node_that_was_dead_when_it_was_removed_learns_it_and_unseats_nobody()
     site.remove("a", &["b"]).await;
     site.until_members(&["a", "c"]).await;
     let (leader, term) = (site.leader_of(&["a", "c"]).await, site.view("a").term);
-    // With its past, and without.
+    // The node returns with its Raft state, and then without.
     for disk in [disk, ModelRaftDisk::default()] {
         site.start_with(member("b"), disk).await;
         site.until("it knows", || site.view("b").is_removed).await;
@@ -84,7 +85,7 @@ async fn a_removed_node_that_is_named_again_comes_back_by_itself() {
     site.leader_of(&["b", "c"]).await;
 }
 
-/// One step after the other could need a dead one on the way.
+/// Removing them one at a time could require the dead node's vote.
 #[tokio::test(start_paused = true)]
 async fn two_nodes_are_removed_at_once_though_one_is_dead() {
     for dead in ["a", "b", "c"] {
@@ -115,7 +116,7 @@ async fn a_node_stays_while_the_others_could_not_decide_without_it() {
     site.until_members(&["a", "b"]).await;
 }
 
-/// Whatever of it the leader had done: nobody has to repeat the command.
+/// However far the old leader got, the operator need not repeat the command.
 #[tokio::test(start_paused = true)]
 async fn the_next_leader_finishes_a_removal() {
     for after_ms in [0, 1, 2, 5, 20, 200] {

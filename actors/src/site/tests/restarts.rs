@@ -1,4 +1,5 @@
-//! A node that starts does not know that the last entry of its log was agreed, and one that led leads on in its term.
+//! Tests restarted nodes. Such a node does not know that its last log entry was committed, and a former
+//! leader continues in its term.
 
 use super::*;
 
@@ -33,7 +34,8 @@ fn knows_the_last(group: &Group) -> bool {
     group.state().borrow().draining.contains("last")
 }
 
-/// A direction that was paused last would run for a moment, and an instance be served by who gave it away.
+/// Otherwise a direction that was just paused would run for a moment, and a node would serve an instance that
+/// it had handed over.
 #[tokio::test(start_paused = true)]
 async fn a_restarted_leader_has_no_lease_before_it_knows_what_was_agreed_last() {
     for names in [&["a"][..], &["a", "b", "c"]] {
@@ -57,7 +59,7 @@ async fn a_restarted_leader_reads_what_was_agreed_last() {
     }
 }
 
-/// By that it chooses between its file and the configuration that was agreed.
+/// The node needs that state to choose between its configuration file and the agreed configuration.
 #[tokio::test(start_paused = true)]
 async fn a_node_alone_knows_all_that_was_agreed_once_it_has_started_also_on_a_full_disk() {
     for meanwhile in [|_: &ModelRaftDisk| {}, ModelRaftDisk::fill] {

@@ -1,4 +1,4 @@
-//! What a shard tells of its batches.
+//! Emits the tracing spans for a shard's batches and their steps, such as locking, writing and committing.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,21 +11,21 @@ use weft_core::time::Micros;
 use super::{DirectionTracer, by_transaction};
 use crate::trace::{Fact, Span};
 
-/// Traces the batches of one shard; by default nothing.
+/// Traces the batches of one shard. The default traces nothing.
 #[derive(Default)]
 pub struct BatchTrace(Option<ShardTrace>);
 
 struct ShardTrace {
     direction: Arc<DirectionTracer>,
     shard: u16,
-    /// The batch under way, if a transaction in it was drawn.
+    /// The current batch, if it contains a sampled transaction.
     batch: Mutex<Option<Batch>>,
 }
 
 /// Times are by this node's clock.
 struct Batch {
     changes: Changes,
-    /// All units, drawn or not.
+    /// The number of units, whether sampled or not.
     units: usize,
     began: Micros,
     /// Tries that were rolled back.
@@ -34,7 +34,8 @@ struct Batch {
     step: Option<(&'static str, Micros)>,
 }
 
-/// The transactions of a batch that were drawn, and how many rows it has of each; None: all, a part at a time.
+/// The sampled transactions of a batch, each with its number of rows. `None` means all rows of a large
+/// transaction.
 type Changes = BTreeMap<Scn, Option<usize>>;
 
 #[derive(Clone, Copy)]
@@ -44,7 +45,7 @@ struct TraceStage {
     to: Micros,
 }
 
-/// Most steps that are told of one batch: one that is tried again and again has many.
+/// The most steps that are reported for one batch. A batch that is retried often has many.
 const STEPS_MAX: usize = 64;
 
 impl BatchTrace {
@@ -83,7 +84,7 @@ impl BatchTrace {
         *batch = Some(Batch { changes, units, began: now, retries: 0, steps: Vec::new(), step: None });
     }
 
-    /// The batch goes on with this step; the one before it is done.
+    /// Records that the previous step is done, and that this one starts.
     pub fn step(&self, step: &Step) {
         let Some(shard) = &self.0 else { return };
         let mut guard = shard.batch();
@@ -130,7 +131,7 @@ impl ShardTrace {
         self.batch.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Tells of the batch in the trace of each transaction in it that was drawn.
+    /// Emits the batch's spans into the trace of each sampled transaction in it.
     fn tell(&self, batch: &Batch, now: Micros, outcome: &Result<&Report, &String>) {
         let state = self.direction.state();
         for passage in batch.changes.keys().filter_map(|scn| state.passages.get(*scn)) {
@@ -166,7 +167,7 @@ impl ShardTrace {
     }
 }
 
-/// What is worth a span of its own: it waits for others, or for a disk.
+/// The span name of a step. Only steps that wait for other sessions or for a disk have one.
 fn name_of(step: &Step) -> Option<&'static str> {
     match step {
         Step::Lock(_) => Some("lock"),

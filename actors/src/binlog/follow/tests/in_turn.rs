@@ -1,4 +1,5 @@
-//! Two nodes capture in turn, through random deaths, restarts and cuts.
+//! A property test in which two nodes take turns at capturing, with random crashes, restarts and broken
+//! connections.
 
 use proptest::prelude::*;
 
@@ -10,7 +11,7 @@ enum Event {
     Capture(usize),
     /// Time passes, in milliseconds; 0: other tasks get a turn.
     Wait(u64),
-    /// The master dies while it captures; what it has not told is read again by the other.
+    /// The serving node dies during capture, and the other node reads again what it had not received.
     TakeOver { dies_midway: bool },
     /// The process of the follower starts anew.
     Restart,
@@ -118,7 +119,7 @@ impl Play {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
 
-    /// Whoever captured what: in the end both hold what one node would that was never disturbed, byte for byte.
+    /// In the end, both nodes have exactly the history of a node that was never interrupted.
     #[test]
     fn nodes_that_take_over_from_each_other_hold_one_history(events in prop::collection::vec(any_event(), 1..25)) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();

@@ -1,5 +1,5 @@
-//! Stores what must be stored before a direction moves past a statement: the copies that it calls for, and which tables
-//! are unverified. Storing either of them twice does no harm.
+//! Stores the follow-up work of a DDL statement before the direction moves past it: the table copies that it
+//! calls for, and which tables are unverified. Storing either of them twice does no harm.
 
 use weft_core::channel::statement::Taken;
 use weft_core::ddl::settlement::Settlement;

@@ -1,4 +1,6 @@
-//! What a statement means for the [cascades](weft_core::cascade) that a line carries out.
+//! Checks the foreign keys after a DDL statement, so that a queue carries out the
+//! [cascades](weft_core::cascade) of later changes with the right ones. The queue restarts if the target's
+//! keys have changed, and waits if they differ from the source's.
 
 use std::sync::Arc;
 
@@ -22,7 +24,7 @@ pub async fn settle(runner: StatementRunner<'_>) -> Result<Finding, TargetError>
         return Ok(found);
     }
     if args.target.has_other_cascades().await? {
-        // The line restarts, reaches the statement again and finds it settled.
+        // The queue restarts, reaches the statement again and finds it settled.
         return Ok(Finding::Ordered);
     }
     if holding.policy != DdlPolicy::Replicate && !statement.is_skipped && may_change_keys(&ddl.statement) {
@@ -35,7 +37,7 @@ pub async fn settle(runner: StatementRunner<'_>) -> Result<Finding, TargetError>
     Ok(found)
 }
 
-/// Somebody has to change the target's keys by hand. Returns why the table still waits for that.
+/// An operator must change the target's keys by hand. Returns why the table still waits for that.
 async fn await_same_keys(
     runner: &StatementRunner<'_>,
     table: &TableName,

@@ -1,4 +1,5 @@
-//! The statements that the target has run recently.
+//! Reads the target's recent DDL statements from its event buffer. They show whether an incoming statement
+//! has already run there, or competes with a local one.
 
 use weft_core::ddl::history::{PAIRED_WITHIN_US, TableHistory};
 use weft_core::moment::Moment;
@@ -9,7 +10,8 @@ use crate::binlog::when::committed_by;
 use crate::direction::args::DirectionArgs;
 use crate::direction::holding::Holding;
 
-/// The target's statements on these tables, from a day before `time` on. Empty where it is not captured.
+/// The target's statements on these tables, starting a day before `time`. It is empty if the target is not
+/// captured.
 pub(super) fn history_of(
     args: &DirectionArgs,
     holding: &Holding,

@@ -1,4 +1,5 @@
-//! Has tables copied that the target lacks. Only channels with `start = "copy"` do that, which the node knows.
+//! Orders copies of tables that the target lacks. The node carries out such an order only for a channel with
+//! `start = "copy"`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,11 +13,13 @@ use weft_core::tables::TableName;
 use crate::direction::args::DirectionArgs;
 use crate::task;
 
-/// A new table's rows wait so long for the copy to create it. After that they stop or hold their direction until it is there.
+/// A new table's rows wait this long for the copy to create it. After that they stop the direction, or are
+/// held, until it exists.
 const CREATED_WITHIN: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// For a statement that the channel does not run at the target.
+/// Orders a copy of the table that a statement has created, if the channel does not run that statement at the
+/// target.
 pub async fn after_statement(args: &DirectionArgs, change: &SchemaChange) {
     if !change.creates_table() {
         return;
@@ -31,8 +34,8 @@ pub async fn after_statement(args: &DirectionArgs, change: &SchemaChange) {
     }
 }
 
-/// For a change that was refused. It is tried again as usual, and comes here again until its tables exist. `tables` have the
-/// target's names.
+/// Orders copies after a change was rejected because its table is missing. Each retry of the change calls
+/// this again, until the tables exist. `tables` are the names at the target.
 pub fn after_refusal(args: &Arc<DirectionArgs>, why: &Reason, tables: &[TableName]) {
     if why.code == StopCode::TableMissing && args.holding.is_some() {
         let tables = if why.tables.is_empty() { tables } else { &why.tables };

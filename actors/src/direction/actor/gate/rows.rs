@@ -20,12 +20,12 @@ use crate::pulled::Pulled;
 
 pub async fn count(args: &DirectionArgs, holding: &Holding, losses: Losses) -> Result<Finding, TargetError> {
     let rows = holding.target.count(&args.at_target(&losses.at.table), losses.count_to).await?;
-    // A table that is not there loses nothing: its rows will say so.
+    // A missing table loses no rows. Applying the change will report that it is missing.
     Ok(Finding::Counted(losses.clone(), rows.unwrap_or(losses.count_to)))
 }
 
-/// Shows how many deletes wait for one word of the operator: those within a minute of the first. A pull of its own,
-/// which keeps nothing, as they may be more than any node holds.
+/// Counts the deletes that one decision of the operator covers, which are those within a minute of the first.
+/// It uses a separate pull and keeps no rows, because they may not fit into memory.
 pub async fn tally(pulls: StartPull, after: Scn, at: BlownFuse, side: SideLink) {
     let mut pull = pulls(PullFrom { after: Some(after), ..PullFrom::default() });
     let (mut whole, mut open) = (0, 0);
@@ -67,13 +67,15 @@ pub async fn discard(args: &DirectionArgs, deliveries: &[Arc<Delivery>]) -> Resu
     Ok(Finding::Settled)
 }
 
-/// The change at `scn` does not fit. `tables`: its own, by the target's names.
+/// Decides how to hold the change at `scn`, which does not fit the target. `tables` are its tables, by their
+/// names at the target.
 pub async fn misfit(
     (args, holding): (&DirectionArgs, &Holding),
     (scn, why): (Scn, Reason),
     mut tables: Vec<TableName>,
 ) -> Result<Finding, TargetError> {
-    // Where the reason names the wrong ones, the change stops the main line again, and the others follow.
+    // If the reason names the wrong tables, the change stops the main queue again, and the others are held
+    // then.
     if tables.iter().any(|table| why.tables.contains(table)) {
         tables.retain(|table| why.tables.contains(table));
     }
@@ -90,7 +92,8 @@ pub async fn misfit(
         if !is_dropped {
             break;
         }
-        // The source wrote the rows before it heard of the DROP. They are void only once it has dropped the table too.
+        // The source wrote the rows before it received the DROP. They are discarded only once it has dropped
+        // the table too.
         let (source, target) = (&args.source, &args.target_name);
         let there = holding.source.look(source, &args.at_source(table), args.clock.now()).await;
         if there.is_ok_and(|there| there.definition.is_none()) {

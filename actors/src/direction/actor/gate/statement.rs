@@ -1,5 +1,5 @@
-//! Settles a DDL statement at the target. This module fetches the facts and runs the statement, and
-//! [`weft_core::hold::settle`] makes the decisions.
+//! Settles a DDL statement at the target: runs it, skips it, or holds its tables. This module fetches the
+//! facts and runs the statement, and [`weft_core::hold::settle`] makes the decisions.
 
 mod objects;
 
@@ -24,7 +24,7 @@ use crate::direction::holding::{Finding, Holding};
 use crate::ports::TargetError;
 use crate::ports::holding::{StatementEntry, StatementSession};
 
-/// One attempt to settle the statement that a line has reached.
+/// One attempt to settle the statement that a queue has reached.
 pub struct StatementRunner<'a> {
     pub args: &'a DirectionArgs,
     pub holding: &'a Holding,
@@ -32,7 +32,7 @@ pub struct StatementRunner<'a> {
     pub epoch: Epoch,
 }
 
-/// The statement's tables wait at it.
+/// Returns the result that holds the statement's tables.
 pub fn waits(statement: &ArrivedStatement, kind: HoldKind, why: Reason) -> Finding {
     Finding::Waits(statement.hold(kind, why), statement.involved.clone())
 }

@@ -1,4 +1,5 @@
-//! Keeps the side lines in order with each other, by giving each its [limit](weft_core::hold::limit).
+//! Keeps a direction's held-table queues from overtaking each other where their changes depend on each other,
+//! for example through foreign keys. Each queue gets a [limit](weft_core::hold::limit).
 
 use std::collections::BTreeSet;
 
@@ -29,7 +30,7 @@ pub(super) async fn foreign_keys(
     Ok(graph)
 }
 
-/// Adds the foreign keys of the held tables to what the recovery of a main line has found.
+/// Adds the foreign keys of the held tables to the result of the main queue's recovery.
 pub(in crate::direction::actor) async fn with_foreign_keys(
     args: &DirectionArgs,
     mut ready: Ready,
@@ -47,7 +48,7 @@ impl DirectionState {
         SideReports { lines: &self.lines, ties: &self.sides.ties, reports }.positions()
     }
 
-    /// The reason of a line that cannot continue before another one does.
+    /// The reason to show for a queue that must wait for another queue.
     pub(super) fn awaiting(&self, positions: &LinePositions<'_>, line: LineId) -> Option<Reason> {
         let first = self.lines.get(positions.awaited(line)?)?.tables.first()?;
         Some(StopCode::DdlInProgress.because(format!(
@@ -57,7 +58,7 @@ impl DirectionState {
         )))
     }
 
-    /// This must follow each recovery before the main line advances, so that no line overtakes one that is new.
+    /// Call it after each recovery and before the main queue advances, so that no queue overtakes a new one.
     pub(super) fn limit_sides(&self) {
         let positions = self.positions();
         for (id, side) in &self.sides.running {
