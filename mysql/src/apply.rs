@@ -1,37 +1,26 @@
-//! An instance as the target of one direction of one channel.
+//! Writes one direction's changes to its target instance. [`ServerTarget`] implements the applier's ports,
+//! and the rules that it follows are in `weft_core`. Repairs, copies and the conflict resolver also write
+//! through this module.
 //!
-//! | file | what |
+//! | Modules | Purpose |
 //! |---|---|
-//! | `recover` | takes the direction over: shuts the old owner out, raises the epoch, reads the marks |
-//! | `rewind` | has the marks say that the direction was not as far yet, or is further |
-//! | `marks` | the rows of the marks of one line |
-//! | `holding`, `lines` | side lines: parts them, joins them, keeps their orders |
-//! | `statements` | runs the source's statements, on record |
-//! | `reservation` | keeps other sessions' `ALTER`s from coming before one of them |
-//! | `lock` | the locks by which an owner's sessions are known at the server |
-//! | `session` | a shard's session: one step, one answer |
-//! | `ahead` | saves round trips |
-//! | `shape` | the tables as they are there now, checked in every transaction |
-//! | `cascade_keys` | the cascading foreign keys that the sessions carry out |
-//! | `orphan_log` | the rows that arrived without their parents, and what is done about them |
-//! | `dictionary` | where they are asked for, so that the answer is of the present |
-//! | `mapping` | which column of the source's goes into which of the target's, and whether it holds the value |
-//! | `absent` | a column that the target does not have |
-//! | `history`, `filling` | columns that the target had before, and those that it has got since |
-//! | `taken` | what is there of what a statement of the source takes away |
-//! | `present` | how a table is defined now, and since when it exists |
-//! | `docket` | the open conflicts in the conflict log, and writing the row that a rule wants |
-//! | `table_session` | a session of a repair or a copy |
-//! | `packed` | rows that are read with SELECT, as images |
-//! | `exact` | rows as SQL literals, to be written again later |
-//! | `sql` | the text of statements by key |
-//! | `errors` | what the server's errors mean |
-//! | `working` | whether a server that does not answer still works for us |
-//! | `notes` | skips and rewinds in the conflict log |
-//! | `unverified` | marks tables that must be compared |
-//! | `discards` | each skipped row in the conflict log |
-//! | `metadata_lock` | holds a table's definition for a transaction |
-//! | `values` | values out of row images and answers |
+//! | `recover`, `lock` | Take over a direction, and end the previous owner's sessions. |
+//! | `marks`, `rewind` | Read and write `weft.mark`, and move a direction's position. |
+//! | `session`, `ahead` | Run the steps of a batch on a shard's session, in few round trips. |
+//! | `holding`, `lines`, `links` | Hold tables, and store the held-table queues. |
+//! | `statements`, `reservation` | Run and record replicated DDL, and keep other `ALTER`s from overtaking it. |
+//! | `shape`, `metadata_lock`, `dictionary` | Lock the target's table definitions, and verify them in each transaction. |
+//! | `mapping`, `absent` | Match source columns to target columns, and handle missing ones. |
+//! | `history`, `filling` | Look up dropped and added columns in the target's schema history. |
+//! | `taken`, `present` | Query the target's tables outside of any batch. |
+//! | `cascade_keys`, `orphan_log` | Track cascading foreign keys, and rows without a parent. |
+//! | `docket` | Reads pending conflicts, and writes the row that a rule chooses. |
+//! | `notes`, `discards` | Record skipped changes, rewinds and skipped rows in the conflict log. |
+//! | `unverified` | Marks tables that must be compared. |
+//! | `table_session`, `packed` | Read rows for repairs and copies, and encode them as row images. |
+//! | `sql`, `values`, `lenient` | Build and run statements that find and write rows. |
+//! | `json`, `exact` | Encode rows for the conflict log, as JSON and as SQL literals. |
+//! | `errors`, `working` | Classify server errors, and detect unresponsive sessions. |
 
 mod absent;
 mod ahead;
@@ -103,7 +92,7 @@ use history::TargetHistory;
 pub use marks::LINES_GUARD;
 use shape::KnownShapes;
 
-/// What a target must know of its direction.
+/// The configuration of one direction's target.
 #[derive(Debug, Clone)]
 pub struct TargetOptions {
     pub endpoint: Endpoint,
@@ -112,28 +101,29 @@ pub struct TargetOptions {
     pub channel: String,
     /// Full name of the instance that the channel reads from.
     pub source: String,
-    /// Rows of `weft.conflict` kept, about.
+    /// The approximate number of rows that `weft.conflict` keeps.
     pub conflicts_max: u64,
-    /// A session of whose work nothing is seen for so long is taken for lost.
+    /// A session that shows no activity for this long is considered lost.
     pub silence_max: Duration,
     /// Write by SQL even where rows could be replayed (the account has no right to `BINLOG`, or the
     /// server's settings make a replay unsafe).
     pub sql_only: bool,
-    /// The target decides the channel's conflicts by a rule: they are recorded as open, with what is
-    /// needed to write either row.
+    /// The target is the deciding site, so conflicts are recorded as open, with the data needed to write
+    /// either row.
     pub decides: bool,
     /// The target merges the channel's rows.
     pub merges: bool,
-    /// Of these tables each row is told of that a conflict cost something.
+    /// For these tables, each row that lost a write in a conflict is logged.
     pub alert_losses: TableFilter,
-    /// Rows are decided by version, so that a row must have the same key hash here as at the source.
+    /// Conflicts are decided by row version, so a row must have the same key hash at the source and at the
+    /// target.
     pub by_version: bool,
-    /// What was done to the rows before they came here: masked columns must bear what they get.
+    /// The transforms that were applied to the rows. Masked columns must be able to hold the masked values.
     pub transforms: Transforms,
     pub history: TargetHistory,
-    /// The source's statements are run here.
+    /// The source's DDL statements are run at the target.
     pub replicates: bool,
-    /// The source's triggers are created here too.
+    /// The source's triggers are created at the target too.
     pub replicates_triggers: bool,
     /// If the account may not apply row events, the direction stops before a row that would fire a trigger.
     pub refuses_triggers: bool,
@@ -143,7 +133,7 @@ pub struct TargetOptions {
     pub mesh: Vec<InstanceId>,
     /// Decides the formats of marks and conflict records, and when corrections may begin.
     pub upgrade: UpgradeGate,
-    /// None: the direction's main line.
+    /// The held-table queue that this target applies, or `None` for the direction's main queue.
     pub line: Option<LineId>,
 }
 
@@ -174,8 +164,8 @@ impl TargetOptions {
         }
     }
 
-    /// A session that may write marks. It locks no gaps: the marks of other directions go there, and owners of one are kept
-    /// apart by [their locks](lock::shut_out).
+    /// Opens a session that may write marks. It takes no gap locks, which would block the marks of other
+    /// directions. [User-level locks](lock::shut_out) keep the owners of one direction apart.
     async fn connect_marking(&self) -> Result<Conn, TargetError> {
         let conn = connect(&self.endpoint, SessionRole::Apply).await?;
         working::watched(self, conn, |mut conn| async move {
@@ -190,7 +180,8 @@ impl TargetOptions {
         .await
     }
 
-    /// A mark that is logged without all its columns stays in the binlog, and no capture gets past it.
+    /// Requires full row images. A partly logged mark would stay in the binlog, and capture could never get
+    /// past it.
     async fn refuse_partial_rows(&self, conn: &mut Conn) -> Result<(), TargetError> {
         let said = conn.variables(["binlog_row_image"]).await;
         let [image] = said.map_err(|error| self.failure(&error, "reading binlog_row_image"))?;
@@ -204,12 +195,12 @@ impl TargetOptions {
         ))))
     }
 
-    /// The same for another line of the direction.
+    /// The same options for another queue of the direction.
     fn of_line(&self, line: Option<LineId>) -> TargetOptions {
         TargetOptions { line, ..self.clone() }
     }
 
-    /// The name that the line's marks and locks stand under.
+    /// The channel name under which the queue's marks and locks are stored.
     fn marks(&self) -> String {
         self.line.map_or_else(|| self.channel.clone(), |line| line.to_string())
     }
@@ -218,7 +209,7 @@ impl TargetOptions {
         InstanceId::of(&self.source)
     }
 
-    /// The target and its address, as messages begin.
+    /// The target's name and address, for messages.
     fn place(&self) -> String {
         format!("{} ({})", self.target, self.endpoint.address())
     }
@@ -228,13 +219,13 @@ impl TargetOptions {
     }
 }
 
-/// An instance as a target.
+/// A MySQL or MariaDB instance as the target of one direction.
 pub struct ServerTarget {
-    /// With the server of the last recovery.
+    /// The endpoint in these options is the server of the last recovery.
     options: Mutex<Arc<TargetOptions>>,
     servers: Arc<Servers>,
     replicas: ReplicaWatch,
-    /// Nobody captures the instance, so each recovery looks for its primary.
+    /// The instance is not captured, so each recovery must find its primary.
     finds_primary: bool,
     ours: OurConnections,
     shapes: Arc<KnownShapes>,
@@ -243,7 +234,7 @@ pub struct ServerTarget {
     scans: session::HolderScans,
     /// The epoch that our last recovery raised the marks to; 0 before the first.
     raised: AtomicU64,
-    /// The server where that was.
+    /// The id of the server on which that recovery ran.
     server_id: AtomicU32,
 }
 
@@ -257,9 +248,8 @@ impl ServerTarget {
         ServerTarget::among(options, Arc::new(servers), false)
     }
 
-    /// `servers` are those of the instance, shared with its capture where there is one: that finds the
-    /// primary, as only it knows what was captured. The first recovery takes the place of the server in
-    /// `options`.
+    /// If the instance is `captured`, it shares `servers` with its capture. Capture then finds the primary,
+    /// because only it knows what was captured. The first recovery replaces the endpoint in `options`.
     pub fn among(options: TargetOptions, servers: Arc<Servers>, captured: bool) -> ServerTarget {
         let options = TargetOptions { endpoint: servers.for_writing(options.endpoint.clone()), ..options };
         ServerTarget {
@@ -283,7 +273,7 @@ impl ServerTarget {
         self.options.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The options with the primary as it is now.
+    /// Updates the options to the current primary, and returns them.
     async fn at_primary(&self) -> Result<Arc<TargetOptions>, TargetError> {
         let before = self.options();
         if self.finds_primary && !self.servers.is_one() {
@@ -303,7 +293,7 @@ impl Target for ServerTarget {
             let recovered = recover::recover(&options, shards, start).await?;
             let raised = self.raised.swap(recovered.epoch.0, Ordering::Relaxed);
             let server_id = self.server_id.swap(recovered.server_id, Ordering::Relaxed);
-            // Another owner may have run statements since.
+            // Another owner may have run DDL since our last recovery.
             if (raised, server_id) != (recovered.before.0, recovered.server_id) {
                 self.cascades.expire();
             }
@@ -311,7 +301,7 @@ impl Target for ServerTarget {
                 self.cascades.refresh(&options).await?;
             }
             let children = self.cascades.graph().children().cloned().collect::<Vec<_>>();
-            // After a rewind, old removals meet newer rows.
+            // After a rewind, old deletes may cascade to newer rows.
             if recovered.renews_to.is_some() && !children.is_empty() {
                 unverified::mark(&options, &Doubt::of(DoubtCause::CascadesUncertain, children)).await?;
             }
@@ -349,7 +339,7 @@ impl Target for ServerTarget {
 
     fn owned_by_other(&self) -> BoxFuture<'_, Result<bool, TargetError>> {
         let raised = Epoch(self.raised.load(Ordering::Relaxed));
-        // Where the last recovery was may be nobody any more.
+        // The server of the last recovery may be gone.
         Box::pin(async move { lock::owned_by_other(&*self.at_primary().await?, &self.ours, raised).await })
     }
 
@@ -407,7 +397,7 @@ fn known(servers: &Servers, instance: &str) -> Result<Primary, TargetError> {
     Err(TargetError::Unreachable(format!("the primary of {instance} is not known yet")))
 }
 
-/// The instance has no primary to write to.
+/// Converts a failure to find the instance's primary.
 fn no_primary(error: SourceError) -> TargetError {
     match error {
         SourceError::Unreachable(reason) => TargetError::Unreachable(reason),
@@ -436,7 +426,7 @@ impl From<StepFailure> for TargetError {
                 TargetError::Refused(reason)
             }
             StepFailure::Lost(reason) => TargetError::Unreachable(reason),
-            // Outside of a batch these pass by themselves.
+            // Outside of a batch, these failures are temporary.
             other => TargetError::Busy(StopCode::TargetBusy.because(format!(
                 "another session at the target blocked the change ({other}). Weft retries automatically"
             ))),
@@ -444,7 +434,7 @@ impl From<StepFailure> for TargetError {
     }
 }
 
-/// The number of rows that a statement found or changed, and the rows it answered.
+/// The number of rows that a statement found or changed, and the rows that it returned.
 type StatementResult = (u64, Vec<Row>);
 
 #[cfg(test)]
@@ -475,7 +465,8 @@ mod tests {
         assert_eq!(servers.primary().endpoint, closed(2));
     }
 
-    /// The primary died, and its replica was promoted: who asks the dead one never goes on.
+    /// The primary died and its replica was promoted. Asking the dead server would stall the direction for
+    /// ever.
     #[tokio::test]
     async fn who_owns_a_direction_is_asked_at_the_primary_as_it_is_now() {
         let options = TargetOptions::new(closed(1), "sh.main", "orders", "bj.main");

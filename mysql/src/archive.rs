@@ -1,4 +1,7 @@
-//! An instance's servers as the source of its archive.
+//! Lets the binlog archiver read from an instance's servers.
+//!
+//! [`ArchivedServers`] lists a server's binlog files and opens dumps of them. [`LeadGauge`] measures how far
+//! the primary's binlog is ahead of the archive.
 
 use std::sync::Arc;
 
@@ -23,7 +26,7 @@ use super::source_error::failed;
 use super::stream::{self, EventForm, ReplicaIds};
 
 const LOOK_MAX: std::time::Duration = std::time::Duration::from_secs(15);
-/// After this the lead of the database is unknown.
+/// If a measurement takes longer than this, the archive's lag is reported as unknown.
 const MEASURE_MAX: std::time::Duration = std::time::Duration::from_secs(3);
 
 #[derive(Debug)]
@@ -76,10 +79,10 @@ impl BinlogDumps for ServerDumps {
     }
 }
 
-/// Asks the primary again and again where its binlog ends, over one session.
+/// Repeatedly measures how far the primary's binlog is ahead of the archive, reusing one session.
 pub struct LeadGauge {
     servers: Arc<Servers>,
-    /// With the id of its server.
+    /// The reused session, and the id of its server.
     kept: Option<(Conn, u32)>,
 }
 
@@ -89,21 +92,22 @@ impl LeadGauge {
         LeadGauge { servers, kept: None }
     }
 
-    /// None: the server that the archive ends with does not answer, is no longer the primary, or has another binlog.
+    /// Returns `None` if the server that wrote the newest archived file does not respond, is no longer the
+    /// primary, or has a different binlog.
     pub async fn measure(&mut self, listing: &Listing) -> Option<DatabaseLead> {
         let newest = listing.newest()?;
         let asking = self.files_from(newest.server.server_id, &newest.log_name);
         DatabaseLead::measure(listing, &tokio::time::timeout(MEASURE_MAX, asking).await.ok()??)
     }
 
-    /// A session that fails, or is given up midway, is not kept.
+    /// The session is not reused if the call fails or is cancelled.
     async fn files_from(&mut self, server_id: u32, archived: &str) -> Option<Vec<(String, u64)>> {
         let mut conn = match self.kept.take().filter(|(_, id)| *id == server_id) {
             Some((conn, _)) => conn,
             None => session_at(&self.servers, server_id).await?,
         };
         let end = binlog_position(&mut conn).await.ok()??;
-        // Listing thousands of files is work for a server, and is seldom needed.
+        // Listing thousands of files is expensive for the server, and is seldom needed.
         let files = match end.0 == archived {
             true => vec![end],
             false => read_binlog(&mut conn)

@@ -1,23 +1,23 @@
-//! Questions to a server, and rows as what was asked for.
+//! Runs queries and converts their rows to Rust types, without panicking.
 //!
-//! The driver's own way from a row to values panics where one is not as expected: a NULL, a word where a number stood in
-//! the release before, a name that is no UTF-8. A server may answer anything, so here that is an error, and every
-//! question of Weft goes this way.
+//! The driver's own conversion panics on an unexpected value, such as a NULL, a word where an earlier server
+//! version returned a number, or a name that is not UTF-8. The [`Ask`] trait returns an error instead. All of
+//! Weft's queries use it.
 
 use mysql_async::prelude::{FromValue, Queryable};
 use mysql_async::{Conn, Error, Params, QueryResult, Row, TextProtocol, Value};
 
-/// Characters that are told of a question, and of a value.
+/// The maximum number of characters of a query, and of a value, that an error message quotes.
 const QUESTION_CHARS: usize = 300;
 const VALUE_CHARS: usize = 60;
 
-/// An answer that is not as expected. The session is as good as before.
+/// The server returned a result that Weft does not expect. The session is still usable.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the server returned {answer}, which this release of Weft does not expect; the query was: {question}"
 )]
 pub struct Unexpected {
-    /// The column and its value, or how many columns there are.
+    /// Describes the column and its value, or the number of columns.
     answer: String,
     question: String,
 }
@@ -28,10 +28,10 @@ impl Unexpected {
     }
 }
 
-/// What a row can be read as.
+/// A type to which a result row can be converted.
 pub trait RowAnswer: Sized + Send + 'static {
     /// # Errors
-    /// What the row has instead.
+    /// Describes what the row contains instead of the expected values.
     fn read(row: Row) -> Result<Self, String>;
 }
 
@@ -41,7 +41,7 @@ impl RowAnswer for Row {
     }
 }
 
-/// Texts and whole numbers, all as text; None: NULL.
+/// A row of strings and integers, all as text. `None` is NULL.
 pub type TextRow = Vec<Option<String>>;
 
 impl RowAnswer for TextRow {
@@ -55,7 +55,7 @@ impl RowAnswer for TextRow {
     }
 }
 
-/// The value of a column.
+/// Converts the value of the column at index `at`.
 fn value<T: FromValue>(row: &Row, at: usize) -> Result<T, String> {
     let found = row.as_ref(at).cloned().unwrap_or(Value::NULL);
     T::from_value_opt(found.clone()).map_err(|_| {
@@ -69,7 +69,7 @@ fn value<T: FromValue>(row: &Row, at: usize) -> Result<T, String> {
     })
 }
 
-/// A row has as many columns as were asked for.
+/// Checks that the row has the expected number of columns.
 fn wide(row: &Row, columns: usize) -> Result<(), String> {
     if row.len() == columns { Ok(()) } else { Err(format!("{} columns instead of {columns}", row.len())) }
 }
@@ -117,52 +117,54 @@ fn first<T: RowAnswer>(row: Option<Row>, question: &str) -> Result<Option<T>, Er
     Ok(read(row, question)?.pop())
 }
 
-/// Asks a server, as the driver's `Queryable` does, but for answers that are [`Unexpected`].
+/// Runs queries like the driver's `Queryable`, but returns [`Unexpected`] instead of panicking on an
+/// unexpected result.
 pub trait Ask {
-    /// Whether the server answers at all.
+    /// Checks that the server responds.
     fn ping(&mut self) -> impl Future<Output = Result<(), Error>> + Send;
 
-    /// All rows of the first result.
+    /// Returns all rows of the first result set.
     fn query<T: RowAnswer, Q: StatementText>(
         &mut self,
         question: Q,
     ) -> impl Future<Output = Result<Vec<T>, Error>> + Send;
 
-    /// Its first row.
+    /// Returns the first row of the first result set.
     fn query_first<T: RowAnswer, Q: StatementText>(
         &mut self,
         question: Q,
     ) -> impl Future<Output = Result<Option<T>, Error>> + Send;
 
-    /// Runs statements separated by semicolons in one round trip. Adds for each how many rows it found or changed, and
-    /// those that it answers; where one of them fails, of those before it.
+    /// Runs statements separated by semicolons in one round trip. For each statement, appends the number of
+    /// rows that it found or changed, and the rows that it returned. If a statement fails, the results of the
+    /// earlier ones are still appended.
     fn query_all(
         &mut self,
         statements: &str,
         answers: &mut Vec<(u64, Vec<Row>)>,
     ) -> impl Future<Output = Result<(), Error>> + Send;
 
-    /// Runs statements whose answers do not matter.
+    /// Runs statements and discards their results.
     fn query_drop<Q: StatementText>(
         &mut self,
         statements: Q,
     ) -> impl Future<Output = Result<(), Error>> + Send;
 
-    /// All rows that a prepared statement answers.
+    /// Returns all rows of a prepared statement.
     fn exec<T: RowAnswer, Q: StatementText, P: Values>(
         &mut self,
         question: Q,
         values: P,
     ) -> impl Future<Output = Result<Vec<T>, Error>> + Send;
 
-    /// The first of them.
+    /// Returns the first row of a prepared statement.
     fn exec_first<T: RowAnswer, Q: StatementText, P: Values>(
         &mut self,
         question: Q,
         values: P,
     ) -> impl Future<Output = Result<Option<T>, Error>> + Send;
 
-    /// Runs a prepared statement whose answer does not matter.
+    /// Runs a prepared statement and discards its result.
     fn exec_drop<Q: StatementText, P: Values>(
         &mut self,
         statement: Q,
@@ -170,7 +172,7 @@ pub trait Ask {
     ) -> impl Future<Output = Result<(), Error>> + Send;
 }
 
-/// For an answer that may not fit into memory.
+/// Streams a result set that may not fit into memory.
 pub(crate) async fn row_by_row(
     conn: &mut Conn,
     question: String,
@@ -182,7 +184,7 @@ pub(crate) async fn row_by_row(
 pub trait StatementText: AsRef<str> + Send {}
 impl<Q: AsRef<str> + Send> StatementText for Q {}
 
-/// What stands for a statement's question marks.
+/// The values of a prepared statement's parameters.
 pub trait Values: Into<Params> + Send {}
 impl<P: Into<Params> + Send> Values for P {}
 
@@ -203,12 +205,13 @@ impl Ask for Conn {
 
     async fn query_all(&mut self, statements: &str, answers: &mut Vec<(u64, Vec<Row>)>) -> Result<(), Error> {
         let mut result = self.query_iter(statements).await?;
-        // The columns are there, be there none of them, as long as a result is not consumed.
+        // `columns` returns `Some` until the last result is consumed, even for a result without columns.
         while result.columns().is_some() {
             let found = result.affected_rows();
             answers.push((found, result.collect::<Row>().await?));
         }
-        // An error of a later statement ends the loop too; left there, it would be the next command's.
+        // An error in a later statement also ends the loop. It must be read now, or the next command would
+        // receive it.
         result.drop_result().await
     }
 

@@ -18,22 +18,23 @@ use super::servers::Servers;
 
 const ANSWER_MAX: Duration = Duration::from_secs(3);
 
-/// The end of a server's binlog. Every commit that a client had seen before the question is at or before it.
+/// The end of a server's binlog. Every commit that a client had seen before the query is at or before this
+/// position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BinlogEnd {
     pub server_id: u32,
     pub position: LogPosition,
 }
 
-/// Keeps one session, which it opens at the first question.
+/// Reads the end of the binlog over one session, which is opened on first use.
 pub struct BinlogEndReader {
-    /// Full name, for messages.
+    /// The instance's full name, for messages.
     instance: String,
     servers: Arc<Servers>,
     lane: Lane,
 }
 
-/// The server's replies to one question.
+/// The results of one reading.
 struct BinlogEndReply {
     server_id: u32,
     is_writable: bool,
@@ -52,7 +53,8 @@ impl BinlogEndReader {
         }
     }
 
-    /// Where the binlog ends now. None means that it lacks one of the `required` transactions.
+    /// Returns the current end of the binlog, or `None` if the binlog lacks one of the `required`
+    /// transactions.
     ///
     /// # Errors
     /// The server does not reply, has no binlog, or is no longer the instance's primary.

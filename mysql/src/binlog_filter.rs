@@ -1,4 +1,5 @@
-//! Schemas that a server leaves out of its binlog.
+//! Reads a server's binlog filters, to find the tables whose changes are not logged and so cannot be
+//! replicated.
 
 use mysql_async::{Error, Row};
 use weft_core::tables::{TableName, WEFT_SCHEMA};
@@ -7,7 +8,7 @@ use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::definition::{Aspect, Definitions, Scope};
 
-/// What `binlog_do_db` and `binlog_ignore_db` say.
+/// The values of `binlog_do_db` and `binlog_ignore_db`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct BinlogFilters {
     pub do_db: Vec<String>,
@@ -15,10 +16,10 @@ pub struct BinlogFilters {
 }
 
 impl BinlogFilters {
-    /// None: the binlog is off.
+    /// Returns `None` if binary logging is off.
     ///
     /// # Errors
-    /// The server does not answer, or not to this account.
+    /// The server does not respond, or the account lacks the privilege.
     pub async fn read(conn: &mut Conn) -> Result<Option<BinlogFilters>, Error> {
         let position = conn.dialect().position();
         let row: Option<Row> = conn.query_first(position).await?;
@@ -39,7 +40,7 @@ impl BinlogFilters {
     }
 }
 
-/// The tables that the filters hide: those of users, and Weft's marks.
+/// Lists the user tables that the filters exclude from the binlog, and `weft.mark` if it is excluded too.
 pub(crate) async fn unlogged_tables(conn: &mut Conn) -> Result<Vec<TableName>, Error> {
     let filters = BinlogFilters::read(conn).await?.unwrap_or_default();
     if filters == BinlogFilters::default() {

@@ -1,17 +1,20 @@
-//! Where the server keeps its binlog. From MariaDB 12.3 on that may be InnoDB, which has no positions that another
-//! server could be read from: dumps of it begin at GTIDs alone. And where MySQL's `log_bin` has two dots or more, it is a single
-//! file, which each rotation and each start empties.
+//! Detects two ways of storing the binlog that Weft cannot read.
+//!
+//! MariaDB 12.3 and later can store the binlog in InnoDB. Such a binlog has no file positions, and can be
+//! dumped only by GTID. If MySQL's `log_bin` contains two or more dots, the binlog is a single file, which is
+//! emptied at every rotation and restart.
 
 use weft_core::binlog::resume::{log_name, split_log_name};
 
 use super::ask::Ask;
 use super::conn::Conn;
 
-/// What mends it.
+/// The fix for a binlog that is stored in a storage engine.
 pub const FIX: &str =
     "remove binlog_storage_engine from the option file, keep log_bin = binlog, and restart the server";
 
-/// Why the binlog cannot be read there; None: it can. `engine` is the server's `binlog_storage_engine`.
+/// Returns why the binlog cannot be read, or `None` if it can. `engine` is the server's
+/// `binlog_storage_engine`.
 pub fn objection(engine: &str) -> Option<String> {
     let is_file = engine.is_empty() || engine.eq_ignore_ascii_case("file");
     (!is_file).then(|| {
@@ -21,7 +24,7 @@ pub fn objection(engine: &str) -> Option<String> {
     })
 }
 
-/// The same, of a server that is asked.
+/// Queries the server's setting, and returns the [`objection`] to it together with the fix.
 pub(super) async fn refusal(conn: &mut Conn, place: &str) -> Result<Option<String>, mysql_async::Error> {
     let row: Option<(String, Option<String>)> =
         conn.query_first("SHOW GLOBAL VARIABLES LIKE 'binlog_storage_engine'").await?;
@@ -29,11 +32,11 @@ pub(super) async fn refusal(conn: &mut Conn, place: &str) -> Result<Option<Strin
     Ok(objection(&engine).map(|what| format!("{place}: {what}; {FIX}")))
 }
 
-/// What mends a binlog that is [`unnumbered`].
+/// The fix for a binlog that is [`unnumbered`].
 pub const FIX_NAME: &str =
     "restart the server with a log_bin name that has no dots, such as log_bin = binlog";
 
-/// Why the binlog cannot be read that is being written to this file; None: it can.
+/// Returns why a binlog whose current file has this name cannot be read, or `None` if it can.
 pub fn unnumbered(file: &str) -> Option<String> {
     let is_numbered = split_log_name(file).is_some_and(|(base, index)| log_name(base, index) == file);
     (!is_numbered).then(|| {

@@ -21,9 +21,9 @@ use super::lane::Lane;
 use super::names::{SCHEMAS, name_case};
 use super::servers::Servers;
 
-/// How long the question may take: MariaDB opens every table for it.
+/// The timeout is long because MariaDB opens every table to list the foreign keys.
 const ANSWER_MAX: Duration = Duration::from_secs(60);
-/// Tables in one question about foreign keys.
+/// The maximum number of tables in one query for foreign keys.
 const ASKED_AT_ONCE: usize = 500;
 
 /// One action of a foreign key, as `weft check` gets it from nodes of all releases.
@@ -53,18 +53,19 @@ pub(crate) async fn are_logged(conn: &mut Conn) -> Result<bool, Error> {
     Ok(conn.query_first("SELECT @@GLOBAL.innodb_native_foreign_keys").await? == Some(0_u8))
 }
 
-/// The keys of which this table is the child. Tables have their names as the server compares them.
+/// Returns the cascading foreign keys of which this table is the child. Table names are normalized according
+/// to `case`.
 ///
 /// # Errors
-/// The server does not answer.
+/// The server does not respond.
 pub async fn of_table(conn: &mut Conn, table: &TableName, case: NameCase) -> Result<Vec<CascadeKey>, Error> {
     Ok(all_of_table(conn, table, case).await?.into_iter().filter(CascadeKey::acts).collect())
 }
 
-/// The same with the keys that change no rows.
+/// Like [`of_table`], but includes the foreign keys that do not cascade.
 ///
 /// # Errors
-/// The server does not answer.
+/// The server does not respond.
 pub async fn all_of_table(
     conn: &mut Conn,
     table: &TableName,
@@ -105,12 +106,12 @@ pub(crate) async fn of_tables(conn: &mut Conn, filters: &[TableFilter]) -> Resul
         }
     }
     keys.sort();
-    // MariaDB may answer for a table or schema whose name differs only in case.
+    // MariaDB may also return a table or schema whose name differs only in case.
     keys.dedup();
     Ok(keys)
 }
 
-/// The cascading ones among them, but none where the server logs cascades.
+/// Returns the cascading foreign keys of the chosen tables, or none if the server logs cascades.
 async fn unlogged(conn: &mut Conn, filters: Vec<TableFilter>) -> Result<Vec<CascadeKey>, Error> {
     if are_logged(conn).await? {
         return Ok(Vec::new());
@@ -130,7 +131,7 @@ pub struct UnloggedCascades {
     pub keys: Vec<CascadeKey>,
 }
 
-/// All of them at the instance's primary. None: it does not answer.
+/// Reads all unlogged cascades at the instance's primary. Returns `None` if it does not respond.
 pub async fn look(servers: &Servers) -> Option<UnloggedCascades> {
     let looking = async {
         let mut conn = connect(&servers.reached().await?, SessionRole::Control).await.ok()?;

@@ -1,4 +1,4 @@
-//! The numbers of collations, by which binlogs and the catalog know them.
+//! Maps collation names to the numeric ids that binlog events and Weft's catalog use.
 
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -6,29 +6,30 @@ use std::sync::{Arc, PoisonError, RwLock};
 use super::ask::Ask;
 use super::conn::Conn;
 
-/// Numbers by name.
+/// Collation ids by name.
 pub type CollationIds = HashMap<String, u16>;
 
-/// All collations of a server. MariaDB makes their list up anew for each column that it is joined to, which costs
-/// more than all else that a table is asked for.
+/// Reads all collations of a server. This is a separate query because MariaDB rebuilds the list for each
+/// column that it is joined to, which costs more than reading the rest of a table's definition.
 ///
 /// # Errors
-/// The server does not answer.
+/// The server does not respond.
 pub async fn read(conn: &mut Conn) -> Result<CollationIds, mysql_async::Error> {
     let collations = conn.dialect().collations();
     let ids: Vec<(String, u64)> = conn.query(collations).await?;
     Ok(ids.into_iter().filter_map(|(name, id)| Some((name, u16::try_from(id).ok()?))).collect())
 }
 
-/// Remembers them: a name has one number on all servers of a flavour.
+/// A cache of collation ids. A name has the same id on all servers of one flavour.
 #[derive(Debug, Default)]
 pub struct KnownCollations(RwLock<Arc<CollationIds>>);
 
 impl KnownCollations {
-    /// The numbers of these names, and of others. What the server does not know either is not in it.
+    /// Returns a map that includes these names, and reloads it if one is missing. Names that the server does
+    /// not know are absent.
     ///
     /// # Errors
-    /// The server does not answer.
+    /// The server does not respond.
     pub async fn of<'a>(
         &self,
         conn: &mut Conn,

@@ -1,4 +1,5 @@
-//! A session that knows who answers: MySQL or MariaDB, and which version.
+//! Wraps the driver's connection with facts about the server: its flavour and version, whether it is a Galera
+//! node, and whether a proxy is in between.
 
 pub(crate) mod single;
 
@@ -11,10 +12,10 @@ use weft_core::flavour::Flavour;
 use super::ask::Ask;
 use super::dialect::{Dialect, IS_OPEN, TAKES_WRITES, VERSION};
 
-/// Of a statement that writes, at a read-only server.
+/// The error that a read-only server returns for a write.
 const ER_OPTION_PREVENTS_STATEMENT: u16 = 1290;
 
-/// With the sum, because some proxies answer the bare function themselves.
+/// Adds zero, because some proxies reply to the bare function call themselves.
 const SESSION_ID: &str = "SELECT CONNECTION_ID() + 0";
 
 /// An open session.
@@ -22,13 +23,13 @@ const SESSION_ID: &str = "SELECT CONNECTION_ID() + 0";
 pub struct Conn {
     driver: mysql_async::Conn,
     dialect: Dialect,
-    /// `CONNECTION_ID()`. The driver has the id of the greeting, which may be a proxy's own.
+    /// `CONNECTION_ID()`. The driver has the id from the handshake, which may be a proxy's own.
     id: u32,
     is_galera: bool,
 }
 
 impl Conn {
-    /// Opens a session with the server's own settings.
+    /// Opens a session, and leaves its variables at the server's defaults.
     pub(super) async fn open(opts: Opts) -> Result<Conn, Error> {
         let mut driver = mysql_async::Conn::new(opts).await?;
         let version: Option<String> = driver.query_first(VERSION).await?;
@@ -69,18 +70,18 @@ impl Conn {
         self.is_galera
     }
 
-    /// Of the server at the other end.
+    /// The dialect of the connected server.
     pub fn dialect(&self) -> Dialect {
         self.dialect
     }
 
-    /// Ends the session as the server expects it.
+    /// Closes the session cleanly.
     pub async fn disconnect(self) -> Result<(), Error> {
         self.driver.disconnect().await
     }
 
-    /// Variables of the session, as words and numbers in text, whatever type a version gives them. One that the server
-    /// does not have is empty.
+    /// Reads session variables as text, whatever type the server's version gives them. A variable that does
+    /// not exist is empty.
     pub(super) async fn variables<const N: usize>(&mut self, names: [&str; N]) -> Result<[String; N], Error> {
         let sql = format!("SHOW SESSION VARIABLES WHERE Variable_name IN ('{}')", names.join("', '"));
         let values: Vec<(String, String)> = self.query(sql).await?;
@@ -88,7 +89,7 @@ impl Conn {
         Ok(names.map(|name| values.remove(name).unwrap_or_default()))
     }
 
-    /// Whether the server takes writes now from those who may not write to a read-only one.
+    /// Whether ordinary accounts can write now, that is, the server is not read-only.
     pub async fn is_open_to_applications(&mut self) -> Result<bool, Error> {
         let is_open: Option<u8> = self.query_first(format!("SELECT {IS_OPEN}")).await?;
         Ok(is_open == Some(1))
@@ -106,9 +107,10 @@ impl Conn {
         Ok(self.query_first::<u8, _>(question).await? == Some(1))
     }
 
+    /// Checks explicitly that Weft may write, because its account may be exempt from `read_only`.
+    ///
     /// # Errors
-    /// The server is read-only: what it answers itself to accounts that it holds to that. Ours may be one that could
-    /// write all the same.
+    /// The server is read-only. The error has the code that the server returns to ordinary accounts.
     pub(super) async fn require_writable(&mut self) -> Result<(), Error> {
         if self.takes_writes().await? {
             return Ok(());

@@ -1,5 +1,6 @@
-//! Opens sessions, with nothing left to the server's defaults that could change what a statement
-//! does.
+//! Opens database sessions, and classifies connection errors as temporary or as needing an operator.
+//!
+//! Every session variable that could change the effect of a statement is set explicitly.
 
 use std::io;
 use std::time::Duration;
@@ -16,41 +17,41 @@ use super::galera::{self, GaleraNode};
 use super::schema::account;
 use super::wire::{PACKET_BYTES_MAX, WireSession};
 
-/// Name resolution, handshake and the session's settings, all together.
+/// The total time for name resolution, the handshake and the session's settings.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Idle time after which the kernel asks whether the peer is still there.
+/// The idle time after which the kernel sends TCP keepalive probes.
 const TCP_KEEPALIVE: Duration = Duration::from_secs(10);
 
-/// Of transactions that do not name another.
+/// The default for transactions that do not set their own isolation level.
 const ISOLATION: &str = "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ WRITE";
 
-/// Why there is no session.
+/// Why a session could not be opened.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConnectError {
-    /// Try again.
+    /// The server cannot be reached. The caller should retry.
     #[error(
         "cannot reach a database server at {address}: {cause}; start the server, or correct the instance's \
          url"
     )]
     Unreachable { address: String, cause: String },
-    /// The server answers, and has no session to give now. Try again.
+    /// The server responds, but does not accept a session now. The caller should retry.
     #[error(
         "the server at {address} is not accepting new sessions: {cause}; {relief}; Weft retries \
          automatically"
     )]
     Busy { address: String, cause: String, relief: &'static str },
-    /// A person must see to it.
+    /// The login was denied. An operator must fix this.
     #[error(
         "the server at {address} denied access to user '{user}': {cause}; correct the instance's user or \
          password"
     )]
     AccessDenied { address: String, user: String, cause: String },
-    /// The same, though user and password may be right.
+    /// The account or host is blocked, although the password may be correct. An operator must fix this.
     #[error(
         "the server at {address} has blocked user '{user}': {cause}; {relief}; Weft retries automatically"
     )]
     ShutOut { address: String, user: String, cause: String, relief: String },
-    /// The server answers but gives no session as Weft needs it: a person must see to it.
+    /// The server responds, but the session cannot be set up as Weft needs it. An operator must fix this.
     #[error(
         "cannot open a session on the server at {address}: {cause}; set up the server as described in \
          docs/quick-start.md"
@@ -102,7 +103,7 @@ pub async fn connect_to_examine(endpoint: &Endpoint) -> Result<Conn, ConnectErro
     Ok(opened(endpoint, open(endpoint, SessionRole::Control)).await?.0)
 }
 
-/// Opens a session of our own that reads a dump.
+/// Opens a session for a binlog dump, with Weft's own protocol client.
 pub(super) async fn connect_dump(endpoint: &Endpoint) -> Result<WireSession, ConnectError> {
     opened(endpoint, open_dump(endpoint)).await
 }
@@ -153,11 +154,12 @@ fn options(endpoint: &Endpoint, role: SessionRole) -> Opts {
         .tcp_port(endpoint.port)
         .user(Some(endpoint.user.clone()))
         .pass(password)
-        // A socket of another server on this machine must not be taken for the one addressed.
+        // Never switch to a Unix socket, which could belong to another server on this machine.
         .prefer_socket(false)
         .tcp_keepalive(Some(TCP_KEEPALIVE))
         .client_found_rows(true)
-        // The server's limit holds for each value of an answer, the driver's for the whole row: a conflict has several such values.
+        // The server's limit applies to each value of a result, but the driver's applies to the whole row. A
+        // conflict record has several large values.
         .max_allowed_packet(matches!(role, SessionRole::Apply).then_some(PACKET_BYTES_MAX))
         .ssl_opts(endpoint.tls.options())
         .into()
@@ -186,15 +188,15 @@ fn classify(endpoint: &Endpoint, error: &Error) -> ConnectError {
 /// <https://dev.mysql.com/doc/mysql-errors/9.7/en/server-error-reference.html>.
 const ACCESS_DENIED: [u16; 4] = [1044, 1045, 1130, 1698];
 
-/// What lets an account in again that the server has shut out.
+/// Returns how to unblock the account, if this error means that it is blocked.
 fn way_in(code: u16, user: &str) -> Option<String> {
     let account = account(user);
     Some(match code {
-        // By an administrator, or on MySQL for wrong passwords.
+        // The account was locked by an administrator, or by MySQL after wrong passwords.
         3118 | 3955 | 4151 => format!("run ALTER USER {account} ACCOUNT UNLOCK on that server"),
         // MariaDB's max_password_errors.
         4150 => "run FLUSH PRIVILEGES on that server".to_owned(),
-        // Its password has expired: it is told so at its first statement, or at once.
+        // The password has expired. The server reports that at login or at the first statement.
         1820 | 1862 => {
             format!("run ALTER USER {account} IDENTIFIED BY '…' on that server, with the instance's password")
         }
@@ -204,38 +206,38 @@ fn way_in(code: u16, user: &str) -> Option<String> {
     })
 }
 
-/// What would help where a server that works has no session to give.
+/// Returns advice, if this error means that a working server does not accept a session now.
 fn relief(code: u16) -> Option<&'static str> {
     Some(match code {
-        // Of all accounts together.
+        // The limit for all accounts together is reached.
         1040 => "raise max_connections on that server, or close sessions that are not needed",
-        // Of this account: sessions at a time, or sessions and statements an hour.
+        // This account has reached its limit of concurrent sessions, or of sessions or statements per hour.
         1203 | 1226 => "raise the account's resource limit on that server",
         3032 => "when maintenance is over, run SET GLOBAL offline_mode = OFF on that server",
         1184 => "correct init_connect on that server, or grant the account the privileges that it needs",
         galera::NOT_READY => {
             "wait until the Galera node has joined its cluster, or check that no proxy rejects Weft's commands"
         }
-        // Memory, threads.
+        // The server is out of memory or threads.
         1037 | 1041 | 1135 => "check what is using up the memory on that server's machine",
         _ => return None,
     })
 }
 
-/// Whether the server says with this that the session is gone, or that it gives none for now.
+/// Whether this error means that the session is lost, or that the server accepts none for now.
 fn is_gone(code: u16) -> bool {
     match code {
         // Shutdown; connection killed, aborted or silent for too long; query killed by shutdown.
         1053 | 1077 | 1079 | 1080 | 1152 | 1158..=1161 | 1317 | 1927 | 3169 | 4031 => true,
         // Not available yet.
         3168 => true,
-        // From a proxy, which has lost the server or does not reach it; the last is ProxySQL's.
+        // A proxy has lost the server or cannot reach it. The last code is ProxySQL's.
         2002 | 2003 | 2006 | 2013 | 9001 => true,
         _ => relief(code).is_some(),
     }
 }
 
-/// Whether the session is gone, or the server is too busy to give one: connect again, later.
+/// Whether the session is lost or the server is too busy, so that the caller should reconnect later.
 pub fn is_connection_lost(error: &Error) -> bool {
     match error {
         Error::Server(server) => is_gone(server.code),
@@ -245,11 +247,12 @@ pub fn is_connection_lost(error: &Error) -> bool {
     }
 }
 
-/// Tells a broken link from bytes that the driver could not parse: it reports both as I/O errors.
+/// Distinguishes a broken connection from bytes that the driver could not parse. It reports both as I/O
+/// errors.
 fn is_link_failure(error: &io::Error) -> bool {
     match error.kind() {
-        // The driver's words for an end of stream between packets and inside of one; its parser
-        // uses the same kinds with other words.
+        // These are the driver's messages for an end of stream between packets and inside a packet. Its
+        // parser uses the same error kinds with other messages.
         io::ErrorKind::UnexpectedEof => error.to_string() == "connection closed",
         io::ErrorKind::Other if error.raw_os_error().is_none() => {
             let text = error.to_string();
@@ -294,7 +297,7 @@ mod tests {
         assert!(text.contains("weft@127.0.0.1:3306") && !text.contains("horse"), "{text}");
     }
 
-    /// Both were told as something that a person must mend.
+    /// Neither error needs an operator, so neither may be reported as a refusal.
     #[test]
     fn a_server_that_has_no_session_to_give_is_tried_again_and_its_limit_is_named() {
         let failed = |code| {

@@ -1,4 +1,5 @@
-//! What the server says of a table now: what the binlog does not carry.
+//! Reads a table's current columns, unique keys and foreign keys for capture, because the binlog does not
+//! contain all of them.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,26 +17,26 @@ use super::definition::logged::{self, LoggedTable};
 use super::foreign::{self, ParentFacts};
 use super::lane::Lane;
 
-/// What is read of a table.
+/// The definition of one table.
 #[derive(Debug)]
 struct DescribedTable {
     table: LoggedTable,
-    /// A key of it is over periods that must not overlap.
+    /// The table has a `WITHOUT OVERLAPS` key.
     forbids_overlaps: bool,
     references: Vec<(Reference, ParentFacts)>,
 }
 
-/// What was read of a server's tables.
+/// A cache of one server's table definitions.
 #[derive(Debug, Default)]
 pub(super) struct Described {
     collations: KnownCollations,
-    /// Where a thousand customers have a table each, one of them is read. A table with foreign keys is read each time:
-    /// they say something of their parents too.
+    /// Keyed by digest, so that only one of many identical tables is read. A table with foreign keys is not
+    /// cached, because its description also depends on its parents.
     alike: Mutex<HashMap<DefinitionDigest, Arc<DescribedTable>>>,
 }
 
 impl Described {
-    /// Definitions that are kept, of which a busy schema makes new ones for ever.
+    /// The cache's limit. Frequent DDL would otherwise make it grow for ever.
     const KEPT_MAX: usize = 1_000;
 
     fn of(&self, definition: DefinitionDigest) -> Option<Arc<DescribedTable>> {
@@ -51,9 +52,10 @@ impl Described {
     }
 }
 
-/// The table's columns and keys as they stand; None if there is no such table.
+/// Returns the table's current columns and keys, or `None` if it does not exist.
 ///
-/// A unique key on an expression comes without parts, and with a warning in the log: row images do not hold its values.
+/// A unique key on an expression is returned without parts, and a warning is logged, because row images do
+/// not contain its values.
 pub(super) async fn describe(
     lane: &Lane,
     described: &Arc<Described>,
@@ -71,15 +73,16 @@ pub(super) async fn describe(
     }
 }
 
-/// What comes of a question for a table.
+/// The result of trying to describe a table.
 enum TableAnswer {
     Found(Arc<DescribedTable>),
     Missing,
-    /// It is altered all the time.
+    /// The table was altered during every attempt.
     Unsettled,
 }
 
-/// Columns and keys that belong together: a statement that alters the table between the reads shows in its definition.
+/// Reads a consistent set of columns and keys. If the digest changes between the reads, the table was altered
+/// and is read again.
 async fn read(
     conn: &mut Conn,
     described: Arc<Described>,
@@ -115,7 +118,7 @@ fn facts(
 ) -> TableFacts {
     let mut unique_keys = read.unique_keys.clone();
     if *forbids_overlaps {
-        // What the server compares is none of the keys' values.
+        // Such a key does not compare plain column values, so it is listed without columns.
         unique_keys.push(UniqueKey { name: "WITHOUT OVERLAPS".to_owned(), columns: Vec::new() });
     }
     for key in unique_keys.iter().filter(|key| key.parts().is_empty()) {

@@ -1,29 +1,32 @@
-//! What a server understands: all that differs between MariaDB and MySQL in what Weft asks of it.
+//! The SQL that differs between MySQL and MariaDB, or between their versions: statements, variable names and
+//! privileges.
 
 use weft_core::flavour::Flavour;
 
 use super::endpoint::SessionRole;
 
-/// The `sql_mode` in which rows take what the source's have.
+/// The `sql_mode` in which the target accepts the source's values unchanged.
 const AS_WRITTEN: &str = "ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO";
 
-/// The query of what a server says of itself. Neither its greeting, which may be that of a proxy before it, nor its
-/// number tells whose it is: MySQL went from 9.7 to 26.7.
+/// The query that identifies the server's flavour and version. The handshake may come from a proxy, and the
+/// version number alone does not identify the flavour, because MySQL went from 9.7 to 26.7.
 pub const VERSION: &str = "SELECT CONCAT_WS(' ', VERSION(), @@version_comment)";
 
-/// Holds where a server takes the applications' writes, as a condition in any statement. Compared as text: `read_only` is a word since
-/// MariaDB 12 (`OFF`, `ON`, `NO_LOCK`, `NO_LOCK_NO_ADMIN`), and any word is equal to the number 0.
+/// An SQL condition that is true if applications can write to the server. It compares text, because
+/// `read_only` is a word since MariaDB 12 (`OFF`, `ON`, `NO_LOCK`, `NO_LOCK_NO_ADMIN`), and any word equals
+/// the number 0.
 pub const IS_OPEN: &str =
     "(CONCAT(@@GLOBAL.read_only) IN ('0', 'OFF') AND CONCAT(@@GLOBAL.innodb_read_only) IN ('0', 'OFF'))";
 
-/// Holds where Weft may write: where [`IS_OPEN`] does, and at a server that a [switchover](crate::switchover) has fenced.
+/// An SQL condition that is true if Weft may write: [`IS_OPEN`] is true, or a [switchover](crate::switchover)
+/// has fenced the server.
 pub const TAKES_WRITES: &str = "((CONCAT(@@GLOBAL.read_only) IN ('0', 'OFF') OR IS_USED_LOCK('weft.fence') IS NOT \
                                 NULL) AND CONCAT(@@GLOBAL.innodb_read_only) IN ('0', 'OFF'))";
 
 /// Major, minor and patch level of a server.
 type Version = (u16, u16, u16);
 
-/// The words of a server.
+/// A server's flavour and version, which decide the SQL that it accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Dialect {
     flavour: Flavour,
@@ -52,8 +55,8 @@ impl Dialect {
         self.is_mariadb_since((11, 0, 0))
     }
 
-    /// Whether the server computes the generated columns of rows that are replayed, and does not keep what it is given.
-    /// MariaDB 11.8 does, and 10.11 does not; of those between nothing is taken for granted.
+    /// Whether the server recomputes the generated columns of replayed rows, instead of storing the given
+    /// values. MariaDB 11.8 does and 10.11 does not. The versions between them are assumed not to.
     pub fn computes_replayed(self) -> bool {
         self.flavour == Flavour::MySql || self.is_mariadb_since((11, 8, 0))
     }
@@ -63,12 +66,12 @@ impl Dialect {
         self.is_mysql_since((9, 6, 0))
     }
 
-    /// The statement that answers the binlog's file and position.
+    /// The statement that returns the binlog's file and position.
     pub fn position(self) -> &'static str {
         if self.is_mysql_since((8, 2, 0)) { "SHOW BINARY LOG STATUS" } else { "SHOW MASTER STATUS" }
     }
 
-    /// The query that answers all GTIDs in the binlog.
+    /// The query that returns all GTIDs in the binlog.
     pub fn gtids(self) -> &'static str {
         match self.flavour {
             Flavour::MariaDb => "SELECT @@GLOBAL.gtid_binlog_pos",
@@ -85,8 +88,8 @@ impl Dialect {
         }
     }
 
-    /// The words for file and position of the source's binlog, in the statement that makes this server
-    /// a native replica.
+    /// The option names for the source's binlog file and position, in the statement that makes this server a
+    /// native replica.
     pub fn source_place(self) -> [&'static str; 2] {
         if self.is_mysql_since((8, 0, 23)) {
             ["SOURCE_LOG_FILE", "SOURCE_LOG_POS"]
@@ -95,7 +98,7 @@ impl Dialect {
         }
     }
 
-    /// The variable that says how a native replica meets rows in the way.
+    /// The variable that decides how a native replica handles duplicate and missing rows.
     pub fn exec_mode(self) -> &'static str {
         if self.is_mysql_since((8, 0, 26)) { "replica_exec_mode" } else { "slave_exec_mode" }
     }
@@ -109,8 +112,8 @@ impl Dialect {
         }
     }
 
-    /// The columns of that answer that say whether the replica receives, whether it applies, and the
-    /// server id of whom it replicates from.
+    /// The columns of the replica status that show whether the I/O thread runs, whether the SQL thread runs,
+    /// and the source's server id.
     pub fn replica_columns(self) -> [&'static str; 3] {
         if self.is_mysql_since((8, 0, 22)) {
             ["Replica_IO_Running", "Replica_SQL_Running", "Source_Server_Id"]
@@ -128,10 +131,11 @@ impl Dialect {
         }
     }
 
-    /// An `INSERT`, `REPLACE` or `UPDATE` that is not strict, in a session that stays so however it ends.
+    /// Makes one `INSERT`, `REPLACE` or `UPDATE` non-strict. The session stays strict, however the statement
+    /// ends.
     pub(crate) fn lenient(self, statement: &str) -> String {
         match self.flavour {
-            // Of two nested lists of settings, only one would count.
+            // If `SET STATEMENT` were nested, only one list of settings would apply.
             Flavour::MariaDb => match statement.strip_prefix("SET STATEMENT ") {
                 Some(rest) => format!("SET STATEMENT sql_mode = '{AS_WRITTEN}', {rest}"),
                 None => format!("SET STATEMENT sql_mode = '{AS_WRITTEN}' FOR {statement}"),
@@ -142,8 +146,8 @@ impl Dialect {
         }
     }
 
-    /// The session's settings: whatever a server's configuration may set for all sessions and would
-    /// change what a statement of ours does, how many rows it gives or whether it commits.
+    /// The statement that sets every session variable whose global value could change the effect of Weft's
+    /// statements, the number of rows that they return, or whether they commit.
     pub(super) fn settings(self, role: SessionRole) -> String {
         let (sql_mode, foreign_key_checks, net_write_timeout_s) = match role {
             SessionRole::Control => ("", 1, 60),
@@ -156,9 +160,11 @@ impl Dialect {
             Flavour::MySql => "max_execution_time",
         };
         let what_is_seen = match self.flavour {
-            // The present of versioned tables; DEFAULT is not the global value here.
+            // Reads the current rows of versioned tables. For this variable, DEFAULT does not mean the global
+            // value.
             Flavour::MariaDb => ", system_versioning_asof = DEFAULT",
-            // A primary key that the server made is one like any other, also where it is not shown to applications.
+            // Weft treats a generated invisible primary key like any other, even if applications cannot see
+            // it.
             Flavour::MySql if self.is_mysql_since((8, 0, 30)) => {
                 ", show_gipk_in_create_table_and_information_schema = ON"
             }
@@ -175,8 +181,9 @@ impl Dialect {
         )
     }
 
-    /// Whether a replay does what its events say or fails, as an expression. The settings of a native replica hold for it too:
-    /// they have it overwrite rows in the way, drop the rest of an event at an error, fire triggers, or write another schema.
+    /// An SQL expression that is true if a `BINLOG` statement either applies its events exactly or fails. The
+    /// settings of native replication affect such statements too. They can make one overwrite conflicting
+    /// rows, skip the rest of an event after an error, fire triggers, or write to another schema.
     pub(super) fn replays_faithfully(self) -> String {
         let skipped =
             if self.is_mysql_since((8, 0, 26)) { "replica_skip_errors" } else { "slave_skip_errors" };
@@ -187,7 +194,7 @@ impl Dialect {
         if self.flavour == Flavour::MariaDb {
             all += " AND @@GLOBAL.slave_run_triggers_for_rbr = 'NO'";
         }
-        // Earlier ones have the option, and do not show it.
+        // Earlier versions have the option, but do not expose it as a variable.
         if self.is_mariadb_since((10, 11, 0)) {
             all += " AND IFNULL(@@GLOBAL.replicate_rewrite_db, '') = ''";
         }
@@ -202,7 +209,7 @@ impl Dialect {
         }
     }
 
-    /// The query that answers the names and numbers of all collations.
+    /// The query that returns the names and ids of all collations.
     pub fn collations(self) -> &'static str {
         if self.is_mariadb_since((10, 10, 1)) {
             // Since then one collation may serve several character sets, under a number for each.
@@ -213,7 +220,7 @@ impl Dialect {
         }
     }
 
-    /// What stands before each row of a `VALUES` list that is a table.
+    /// The keyword before each row of a table value constructor (`VALUES`).
     pub fn row_word(self) -> &'static str {
         match self.flavour {
             Flavour::MariaDb => "",
@@ -221,7 +228,7 @@ impl Dialect {
         }
     }
 
-    /// The privilege to change something without a trace in the binlog.
+    /// The privilege to make changes that are not written to the binlog.
     pub fn unlogged_privilege(self) -> &'static str {
         match self.flavour {
             Flavour::MariaDb => "BINLOG ADMIN",
@@ -263,7 +270,7 @@ impl Dialect {
     }
 }
 
-/// Of a server that answers this to [`VERSION`], or to `SELECT VERSION()`.
+/// Parses the result of [`VERSION`] or of `SELECT VERSION()`.
 impl From<&str> for Dialect {
     fn from(version: &str) -> Dialect {
         let mut numbers = version

@@ -1,16 +1,16 @@
-//! Where a session goes, and what it is for.
+//! The address and credentials of a database server, and the roles that a session can have.
 
 use std::fmt;
 
 use super::tls::Tls;
 
-/// Where a server listens and who Weft is there.
+/// A server's address, and the account and TLS settings with which Weft connects.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Endpoint {
     pub host: String,
     pub port: u16,
     pub user: String,
-    /// Empty: none.
+    /// Empty if there is no password.
     pub password: String,
     pub tls: Tls,
 }
@@ -32,7 +32,7 @@ impl fmt::Debug for Endpoint {
 #[derive(Clone, PartialEq, Eq)]
 pub struct ApplyAccount {
     pub user: String,
-    /// Empty: none.
+    /// Empty if there is no password.
     pub password: String,
 }
 
@@ -49,14 +49,15 @@ impl fmt::Debug for ApplyAccount {
     }
 }
 
-/// What a session is for: decides its settings.
+/// The purpose of a session, which decides its settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SessionRole {
-    /// Weft's own small statements, and reading tables.
+    /// Runs Weft's own small statements, and reads tables.
     Control,
-    /// Looks up rows by their keys, whatever dates those have.
+    /// Looks up rows by their keys, which may contain invalid dates.
     Compare,
-    /// A binlog dump: nothing is sent while the reader waits for credit, so writes may stall long.
+    /// Reads a binlog dump. The reader pauses under backpressure, so the server's writes may block for a long
+    /// time.
     Dump,
     /// Writes rows that another server checked already: foreign keys are not checked again, values
     /// that do not fit are errors, and zero is a value like any other.

@@ -1,4 +1,5 @@
-//! Reads what a server and its row of `weft.switchover` say about who may write.
+//! Reads whether a switchover has fenced an instance, from the server's `read_only` settings and from
+//! `weft.switchover`.
 
 use std::collections::HashMap;
 
@@ -21,7 +22,7 @@ fn none_without_table<T>(row: Result<Option<T>, Error>) -> Result<Option<T>, Err
     }
 }
 
-/// None: the instance never took part in a switchover.
+/// Returns `None` if the instance has never taken part in a switchover.
 pub(super) async fn record(conn: &mut Conn, instance: &str) -> Result<Option<SwitchoverRecord>, Error> {
     // The name is sent in hexadecimal, because a prepared statement would count against max_prepared_stmt_count.
     let select = format!(
@@ -72,10 +73,10 @@ async fn started_s(conn: &mut Conn) -> Result<u64, Error> {
     Err(Error::Other(Box::new(Unexpected::new("no steady uptime".to_owned(), UPTIME))))
 }
 
-/// What Weft's tables say about a read-only server of the instance.
+/// Finds out from Weft's tables whether a read-only server is fenced, or is the one that was last captured.
 ///
 /// # Errors
-/// The server does not answer.
+/// The server does not respond.
 pub async fn read_only_role(conn: &mut Conn, instance: &str) -> Result<ReadOnlyRole, Error> {
     if record(conn, instance).await?.is_some() {
         let now = writes(conn, instance).await?;

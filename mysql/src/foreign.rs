@@ -1,4 +1,7 @@
-//! Foreign keys, by the unique keys of the parents that they refer to.
+//! Matches each foreign key of a table to the unique key of the parent that it references.
+//!
+//! The scheduler orders changes by key hashes. With this match, a child row and its parent share a hash and
+//! are applied in order.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +11,7 @@ use weft_core::tables::TableName;
 use super::conn::Conn;
 use super::definition::{Aspect, Definitions, KeyDefinition, Reference, Scope, TableDefinition};
 
-/// A table that others refer to, as far as the account sees it.
+/// A parent table, as far as the account can see it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ParentFacts {
     /// Unique keys over whole columns, with their columns in key order.
@@ -17,7 +20,7 @@ pub struct ParentFacts {
     pub types: BTreeMap<String, String>,
 }
 
-/// Why rows of the two tables have no hash in common, so that they are not kept in order.
+/// Why a child row and its parent cannot share a key hash, so that their changes are not ordered.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, serde::Serialize, serde::Deserialize)]
 pub enum NoCommonKey {
     #[error("it refers to columns that are not a unique key")]
@@ -26,8 +29,8 @@ pub enum NoCommonKey {
     Types(String),
 }
 
-/// The parent's key that is made of exactly the columns referred to, and the child's columns in its
-/// order. `types`: the child's `DATA_TYPE` by column.
+/// Returns the parent's key that has exactly the referenced columns, and the child's columns in that key's
+/// order. `types` is the child's `DATA_TYPE` by column.
 ///
 /// # Errors
 /// See [`NoCommonKey`].
@@ -40,7 +43,7 @@ pub fn parent_key(
     let is_it = |key: &&Vec<String>| {
         key.len() == reference.columns.len() && key.iter().all(|column| child_of(column).is_some())
     };
-    // The server takes the primary key where two are alike; any of them would do.
+    // Prefers the primary key if several keys match, as the server does. Any of them would work.
     let primary = parent.keys.get_key_value("PRIMARY").filter(|(_, key)| is_it(key));
     let found = primary.or_else(|| parent.keys.iter().find(|(_, key)| is_it(key)));
     let (name, key) = found.ok_or(NoCommonKey::NotUnique)?;
@@ -54,7 +57,7 @@ pub fn parent_key(
     }
 }
 
-/// Types whose values are hashed alike: a CHAR refers to a VARCHAR.
+/// Maps types whose values hash alike to one name, so that a CHAR can reference a VARCHAR.
 fn kind_of(data_type: Option<&String>) -> &str {
     match data_type.map_or("", String::as_str) {
         "char" => "varchar",
@@ -62,14 +65,14 @@ fn kind_of(data_type: Option<&String>) -> &str {
     }
 }
 
-/// The foreign keys of a table, each with what there is to see of its parent.
+/// Reads a table's foreign keys, each with the visible definition of its parent.
 pub(super) async fn read(
     conn: &mut Conn,
     table: &TableName,
 ) -> Result<Vec<(Reference, ParentFacts)>, mysql_async::Error> {
     let child = Definitions::read(conn, Scope::Table(table), &[Aspect::References]).await?;
     let mut references = child.asked_as(table).references;
-    // By bytes, the order is the same at every server.
+    // Sorting by bytes gives the same order on every server.
     references.sort_by(|a, b| a.name.cmp(&b.name));
     let mut parents: BTreeMap<TableName, ParentFacts> = BTreeMap::new();
     for Reference { parent, .. } in &references {
@@ -86,7 +89,7 @@ pub(super) async fn read(
     Ok(references.into_iter().map(with_parent).collect())
 }
 
-/// An expression stands in its key as a column without a name, which nothing can refer to.
+/// An expression in a key is listed as a column with an empty name, which no foreign key can reference.
 pub fn as_parent(table: &TableDefinition) -> ParentFacts {
     let key = |key: &KeyDefinition| {
         let whole = key.parts.iter().filter(|part| part.prefix.is_none());
@@ -95,9 +98,9 @@ pub fn as_parent(table: &TableDefinition) -> ParentFacts {
     ParentFacts { keys: table.unique_keys.iter().map(key).collect(), types: table.data_types() }
 }
 
-/// The foreign keys that rows are kept in order by. One whose parent has no hash in common with the child
-/// is left out, with a warning in the log; one whose parent the account does not see is too: that table
-/// is not replicated with this one.
+/// Returns the foreign keys by which changes are ordered. A key that shares no hash with its parent is
+/// omitted with a warning. A key whose parent the account cannot see is omitted too, because that parent is
+/// not replicated with this table.
 pub(super) fn known(
     table: &TableName,
     types: &BTreeMap<String, String>,

@@ -1,4 +1,4 @@
-//! Sessions at a node of a MariaDB Galera cluster.
+//! Sets up sessions on MariaDB Galera nodes, and refuses nodes that share a `server_id`.
 
 use std::collections::HashMap;
 use std::sync::{LazyLock, Mutex, PoisonError};
@@ -10,7 +10,7 @@ use weft_core::binlog::cluster::ClusterMember;
 use super::ask::Ask;
 use super::conn::Conn;
 
-/// What a node answers while it is joining the cluster, or is cut off from the majority.
+/// The error that a node returns while it is joining the cluster, or is cut off from the majority.
 pub(super) const NOT_READY: u16 = 1047;
 
 /// Reads wait for everything that the cluster has committed, and DDL reaches all nodes. Transactions are replicated whole,

@@ -1,4 +1,4 @@
-//! What `SHOW GRANTS` says.
+//! Parses the output of `SHOW GRANTS`, to find out which privileges Weft's account has.
 
 use mysql_async::Error;
 use serde::{Deserialize, Serialize};
@@ -33,12 +33,12 @@ enum GrantScope {
     Table(TableName),
 }
 
-/// What SUPER includes, of all that Weft needs (tried on MariaDB 10.11 and MySQL 9.7).
+/// Those privileges that Weft needs and that SUPER includes. Tested on MariaDB 10.11 and MySQL 9.7.
 const SUPER_INCLUDES: [&str; 5] = [
     "BINLOG ADMIN",
     "BINLOG REPLAY",
     "CONNECTION ADMIN",
-    // MySQL's.
+    // The rest are MySQL's names.
     "BINLOG_ADMIN",
     "SESSION_VARIABLES_ADMIN",
 ];
@@ -54,8 +54,8 @@ impl Grants {
         Ok(Grants::parse(&user, lines.iter().map(String::as_str)))
     }
 
-    /// Reads the lines of `SHOW GRANTS`; `current_user` as `CURRENT_USER()` gives it. Lines of another
-    /// shape (roles, proxies, routines) give nothing.
+    /// Parses the lines of `SHOW GRANTS`. `current_user` is the result of `CURRENT_USER()`. Grants of roles
+    /// and proxies, and grants on routines, are ignored.
     pub fn parse<'a>(current_user: &str, lines: impl IntoIterator<Item = &'a str>) -> Grants {
         let (user, host) = current_user.rsplit_once('@').unwrap_or((current_user, "%"));
         let quoted = |text: &str| text.replace('\\', "\\\\").replace('\'', "\\'");
@@ -103,7 +103,7 @@ impl Grant {
                 || own == "ALL"
                 || (own == "SUPER" && SUPER_INCLUDES.contains(&privilege))
                 || (own == "REPLICATION CLIENT" && privilege == "BINLOG MONITOR")
-                // MySQL: each of the two may replay.
+                // On MySQL, either of these privileges allows `BINLOG` statements.
                 || (own == "REPLICATION_APPLIER" && privilege == "BINLOG_ADMIN")
                 || (own == "SYSTEM_VARIABLES_ADMIN" && privilege == "SESSION_VARIABLES_ADMIN")
         })
@@ -118,7 +118,7 @@ fn parse_line(line: &str) -> Option<Grant> {
     Some(Grant { privileges: split_privileges(privileges), scope })
 }
 
-/// Privileges on some columns only are no privilege for Weft.
+/// Column privileges are ignored, because Weft needs whole tables.
 fn split_privileges(text: &str) -> Vec<String> {
     let mut depth = 0;
     let pieces = text.split(|c: char| {
@@ -147,7 +147,7 @@ fn parse_scope(text: &str) -> Option<(GrantScope, &str)> {
     Some((GrantScope::Table(TableName::new(schema, table)), rest))
 }
 
-/// Reads an identifier in backticks, its own doubled.
+/// Parses an identifier in backticks, in which a literal backtick is doubled.
 fn parse_quoted(text: &str) -> Option<(String, &str)> {
     let mut rest = text.strip_prefix('`')?;
     let mut name = String::new();
@@ -165,7 +165,8 @@ fn parse_quoted(text: &str) -> Option<(String, &str)> {
     }
 }
 
-/// SQL's LIKE with backslash as its escape, in time of pattern times text.
+/// Implements SQL's LIKE, with backslash as the escape character. The time is proportional to the product of
+/// both lengths.
 fn like(pattern: &[u8], text: &[u8]) -> bool {
     // reached[n]: what was read of the pattern matches the first n bytes of the text.
     let mut reached = vec![false; text.len() + 1];

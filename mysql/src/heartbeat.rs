@@ -1,4 +1,7 @@
-//! The instance's heartbeat row: makes lag true when nothing else is written.
+//! Writes the rows that capture itself adds to a source: heartbeats, standalone marks and stored clock
+//! readings.
+//!
+//! The heartbeat in `weft.heartbeat` lets Weft measure lag while applications write nothing.
 
 use futures::FutureExt;
 use weft_actors::ports::SourceError;
@@ -11,8 +14,8 @@ use super::conn::Conn;
 use super::dialect::TAKES_WRITES;
 use super::lane::Lane;
 
-/// A read-only server is not written, whatever the account may: it was demoted, and what is written there
-/// is lost when its replica takes over.
+/// Writes nothing on a read-only server, even if the account could. That server was demoted, so the write
+/// would be lost when its replica takes over.
 fn write_statement() -> String {
     format!(
         "INSERT INTO `weft`.`heartbeat` (`instance`, `written`, `node`) SELECT ?, ?, ? FROM DUAL WHERE {TAKES_WRITES} \
@@ -20,10 +23,10 @@ fn write_statement() -> String {
     )
 }
 
-/// Not the session's own, which it got when it was opened.
+/// Reads the global value, because the session's value dates from when it was opened.
 const SERVER_ID: &str = "SELECT @@GLOBAL.server_id";
 
-/// Writes these rows, given as `instance` and `node`, in one transaction; gives the id of the server.
+/// Writes these rows, given as `instance` and `node`, in one transaction. Returns the server's id.
 pub(super) async fn write(lane: &Lane, rows: Vec<(String, String)>, now: Micros) -> Result<u32, SourceError> {
     lane.run("writing the heartbeat", |conn| {
         let rows = rows.clone();
@@ -53,7 +56,7 @@ pub(super) async fn log_mark(lane: &Lane, mark: Mark) -> Result<(), SourceError>
     lane.run("writing a mark", |conn| log_mark_on(conn, mark.encode()).boxed()).await
 }
 
-/// The same for the body of a mark, on a session that has no transaction open.
+/// Like [`log_mark`], for an encoded mark and a session that has no open transaction.
 pub(crate) async fn log_mark_on(conn: &mut Conn, body: Vec<u8>) -> Result<(), mysql_async::Error> {
     conn.require_writable().await?;
     conn.query_drop("START TRANSACTION").await?;
@@ -65,11 +68,12 @@ pub(crate) async fn log_mark_on(conn: &mut Conn, body: Vec<u8>) -> Result<(), my
     conn.query_drop("COMMIT").await
 }
 
-/// Answers outlive the binlogs that they are about: MySQL keeps those for 30 days.
+/// Clock readings must outlive the binlogs that they belong to, which MySQL keeps for 30 days.
 const ANSWER_KEPT_US: u64 = 31 * 86_400_000_000;
 
-/// What the server's clock said when this was first asked. Answers are rows of the same table, under names that no instance
-/// can have, so that an upgrade needs no right to create another. A read-only server keeps none.
+/// Returns the server's time when this request was first made. Readings are stored in `weft.heartbeat` under
+/// names that no instance can have, so that an upgrade needs no privilege to create another table. A
+/// read-only server stores none.
 pub(super) async fn clock(lane: &Lane, node: &str, question: ClockQuestion) -> Result<Micros, SourceError> {
     let prefix = |heartbeat: Micros| format!("/clock/{:020}", heartbeat.0);
     let name = format!("{}/{}", prefix(question.heartbeat), question.commits_from.0);

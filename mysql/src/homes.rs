@@ -44,14 +44,14 @@ fn obstacle(text: impl Into<String>) -> Error {
     Error::Other(Box::new(Obstacle(text.into())))
 }
 
-/// Names one map of one instance.
+/// Identifies one home map of one instance.
 #[derive(Debug, Clone)]
 struct MapKey {
     instance: String,
     map: String,
 }
 
-/// One map of one instance.
+/// Reads and changes one home map of one instance.
 #[derive(Debug)]
 pub struct HomeStore {
     key: MapKey,
@@ -72,7 +72,7 @@ impl HomeStore {
     /// Returns `None` if the instance has not stored the map yet.
     ///
     /// # Errors
-    /// Here and below: the server does not answer, or refuses.
+    /// This and the following methods fail if the server does not respond, or rejects a statement.
     pub async fn read(&self) -> Result<Option<SiteMap>, SourceError> {
         let read = self.reading.run("reading weft.home_map", |conn| {
             let key = self.key.clone();
@@ -183,7 +183,7 @@ async fn create(conn: &mut Conn, key: MapKey, site: String, shared: SharedMap) -
     conn.query_drop("COMMIT").await
 }
 
-/// After an error the lane drops the session, which rolls the transaction back.
+/// After an error the session is dropped, which rolls the transaction back.
 async fn apply(
     conn: &mut Conn,
     key: MapKey,

@@ -1,4 +1,5 @@
-//! Who answers behind an address, and how far its binlog has come.
+//! Reads a server's identity and state: its id and version, whether it is writable or a replica, and its
+//! binlog position and GTIDs.
 
 use mysql_async::{Error, Row};
 use weft_actors::ports::{SourceError, SourceIdentity};
@@ -15,7 +16,7 @@ use super::dialect::{Dialect, IS_OPEN};
 use super::galera;
 use super::source_error::failed;
 
-/// What the server said, before it is judged.
+/// The server's raw replies, before they are validated.
 struct ServerIdentity {
     server_id: u32,
     version: String,
@@ -27,10 +28,10 @@ struct ServerIdentity {
     binlog: Option<(String, u64)>,
 }
 
-/// Asks the server who it is.
+/// Reads the server's identity and state.
 ///
-/// The GTID position is read after the file position: on MariaDB it may be ahead of it, never behind.
-/// MySQL lists a transaction a moment after it is in the file.
+/// The GTID position is read after the file position, so on MariaDB it may be ahead of it, but never behind.
+/// MySQL lists a transaction a moment after writing it to the file.
 pub(super) async fn identify(conn: &mut Conn, endpoint: &Endpoint) -> Result<SourceIdentity, SourceError> {
     let dialect = conn.dialect();
     let answer = ask(conn, dialect)
@@ -74,15 +75,15 @@ async fn ask(conn: &mut Conn, dialect: Dialect) -> Result<ServerIdentity, Error>
     let gtid = gtids(conn).await?;
     let written = match dialect.flavour() {
         Flavour::MariaDb => conn.query_first("SELECT @@GLOBAL.gtid_binlog_state").await?.unwrap_or_default(),
-        // Its set names each transaction, and with it the server that wrote it.
+        // MySQL's GTID set already names every transaction, and the server that wrote it.
         Flavour::MySql => String::new(),
     };
     let writable = writable != 0;
     Ok(ServerIdentity { server_id, version, writable, replicates_from, gtid, written, binlog })
 }
 
-/// Ids of the servers that it replicates from natively, or tries to. None are known to an account that
-/// may not see them.
+/// Returns the ids of the servers from which this one replicates natively, or tries to. The list is empty if
+/// the account may not see them.
 async fn replicates_from(conn: &mut Conn, dialect: Dialect) -> Result<Vec<u32>, Error> {
     let rows: Vec<Row> = match conn.query(dialect.replicas()).await {
         Ok(rows) => rows,
@@ -108,7 +109,7 @@ pub async fn binlog_position(conn: &mut Conn) -> Result<Option<(String, u64)>, E
     Ok(row.and_then(|row| Some((row.get_opt(0)?.ok()?, row.get_opt(1)?.ok()?))))
 }
 
-/// A GTID position that the server printed.
+/// Parses a GTID position that the server printed.
 pub(super) fn parse_gtid(address: &str, text: &str) -> Result<GtidPosition, SourceError> {
     text.parse().map_err(|error| {
         SourceError::Refused(
@@ -127,8 +128,8 @@ fn parse_written(address: &str, text: &str) -> Result<Vec<Gtid>, SourceError> {
     })
 }
 
-/// File, position and the GTID position that is there. It is exactly there on MariaDB. MySQL cannot say
-/// it: where transactions commit all the time, the newest of them may be missing from the GTIDs.
+/// Returns the binlog file, the position, and the GTIDs at that position. On MariaDB the GTIDs are exact. On
+/// a busy MySQL server, the newest transactions before the position may be missing from them.
 pub async fn consistent_position(conn: &mut Conn) -> Result<Option<(String, u64, String)>, Error> {
     const TRIES: usize = 10;
     let dialect = conn.dialect();

@@ -1,4 +1,5 @@
-//! Creates Weft's schema, and stores once where the captured history and the channels begin.
+//! Creates and upgrades the schema `weft`, and stores the start positions of capture (`weft.capture`) and of
+//! channels (`weft.start`).
 
 use std::collections::BTreeSet;
 
@@ -15,7 +16,7 @@ use super::identify::{consistent_position, no_binlog, parse_gtid};
 use super::lane::Lane;
 use super::schema::{ADDED, Added, CREATE_SCHEMA, TABLES, UNKNOWN_COLUMN, WeftTable};
 
-/// SCN epoch of an instance's first server. 0 stays free: below every history.
+/// The SCN epoch of an instance's first server. Epoch 0 is reserved, so that it sorts before every history.
 const FIRST_EPOCH: u32 = 1;
 
 /// A row of `weft.capture`, and whether this call wrote it.
@@ -33,7 +34,7 @@ struct Stored {
 /// A row of `weft.capture` as it is read.
 type Row = (u32, u32, String, u64, String, u64);
 
-/// Where the history begins; None: it did not begin yet, and nothing was written.
+/// Returns where capture started. If it has not started yet, returns `None` and writes nothing.
 pub(super) async fn history(lane: &Lane, instance: &str) -> Result<Option<CaptureStart>, SourceError> {
     let stored = lane
         .run("reading the start position of capture", |conn| read_history(conn, instance.to_owned()).boxed())
@@ -41,10 +42,10 @@ pub(super) async fn history(lane: &Lane, instance: &str) -> Result<Option<Captur
     stored.map(|stored| capture_start(lane, stored)).transpose()
 }
 
-/// Creates the schema where it is missing, and writes, the first time, where the history begins: there,
-/// or where the binlog ends now.
+/// Creates the schema if it is missing. The first call also stores where capture starts: at `at`, or else at
+/// the current end of the binlog.
 ///
-/// Any number of nodes may do this at the same time: one of them writes the row, all read it.
+/// Any number of nodes may do this at the same time. One of them writes the row, and all read it.
 pub(super) async fn begin(
     lane: &Lane,
     instance: &str,
@@ -96,8 +97,8 @@ async fn read_history(conn: &mut Conn, instance: String) -> Result<Option<Stored
     read(conn, instance, false).await
 }
 
-/// Creates only what is not there: a server where a DBA created everything needs no right to
-/// create, and its binlog is not filled with statements that do nothing.
+/// Creates only what is missing. If a DBA has created everything, the account needs no CREATE privilege, and
+/// the binlog is not filled with statements that do nothing.
 pub(super) async fn create_missing(conn: &mut Conn) -> Result<(), mysql_async::Error> {
     let names = "SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'weft'";
     let there: BTreeSet<String> = conn.query(names).await?.into_iter().collect();
@@ -115,7 +116,7 @@ pub(super) async fn create_missing(conn: &mut Conn) -> Result<(), mysql_async::E
     add_missing(conn).await
 }
 
-/// Makes a table that only some channels need.
+/// Creates a table that only some channels need.
 pub(super) async fn create_if_missing(conn: &mut Conn, table: WeftTable) -> Result<(), mysql_async::Error> {
     let there = "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'weft' AND TABLE_NAME = ?";
     match conn.exec_first::<u8, _, _>(there, (table.name,)).await? {
@@ -124,8 +125,8 @@ pub(super) async fn create_if_missing(conn: &mut Conn, table: WeftTable) -> Resu
     }
 }
 
-/// Gives tables of an earlier release what came later. Another node may do the same at the same time:
-/// whoever comes second finds the column there.
+/// Adds the columns that tables from an earlier release lack. If another node does the same concurrently, the
+/// slower one gets a duplicate-column error, which is ignored.
 async fn add_missing(conn: &mut Conn) -> Result<(), mysql_async::Error> {
     const DUPLICATE_COLUMN: u16 = 1060;
     /// The account may not alter, or the server is read-only.
@@ -149,10 +150,10 @@ async fn add_missing(conn: &mut Conn) -> Result<(), mysql_async::Error> {
     Ok(())
 }
 
-/// The later columns that tables of an earlier release have not got yet.
+/// Lists the columns that the existing tables of the schema `weft` still lack.
 ///
 /// # Errors
-/// The server does not answer.
+/// The server does not respond.
 pub async fn lacking(conn: &mut Conn) -> Result<Vec<Added>, mysql_async::Error> {
     let columns =
         "SELECT TABLE_NAME, COLUMN_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = 'weft'";
@@ -164,8 +165,8 @@ pub async fn lacking(conn: &mut Conn) -> Result<Vec<Added>, mysql_async::Error> 
     Ok(ADDED.into_iter().filter(lacks).collect())
 }
 
-/// The position is read before the row is written, so that everything that commits once the row is
-/// there, and the row itself, lies behind it. None: the binlog is off.
+/// Reads the position before writing the row, so that the row itself and every later commit come after the
+/// position. Returns `None` if binary logging is off.
 async fn begin_history(
     conn: &mut Conn,
     instance: String,
@@ -195,7 +196,8 @@ async fn read(conn: &mut Conn, instance: String, new: bool) -> Result<Option<Sto
             (&instance,),
         )
         .await?;
-    // It is written before the rest and read behind it, so that it lacks no epoch before that one.
+    // `earlier` is written before the other columns and read after them, so it includes every epoch before
+    // the one that was read.
     let select = "SELECT `earlier` FROM `weft`.`capture` WHERE `instance` = ? AND `earlier` IS NOT NULL";
     let earlier = unless_column_lacks(conn.exec_first(select, (&instance,)).await)?.unwrap_or_default();
     Ok(row.map(|(epoch, server_id, file, position, gtid, versions_to)| Stored {
@@ -210,7 +212,7 @@ async fn read(conn: &mut Conn, instance: String, new: bool) -> Result<Option<Sto
     }))
 }
 
-/// An account that may not alter goes on without the column.
+/// Ignores a missing column, because an account without the ALTER privilege continues without it.
 fn unless_column_lacks<T: Default>(result: Result<T, mysql_async::Error>) -> Result<T, mysql_async::Error> {
     match result {
         Err(mysql_async::Error::Server(error)) if error.code == UNKNOWN_COLUMN => Ok(T::default()),
@@ -218,7 +220,8 @@ fn unless_column_lacks<T: Default>(result: Result<T, mysql_async::Error>) -> Res
     }
 }
 
-/// See [`weft_actors::ports::SourceWriter::begin_epoch`]. Only at that very server, and over no later epoch.
+/// See [`weft_actors::ports::SourceWriter::begin_epoch`]. Writes only on the epoch's own server, and never
+/// replaces a later epoch.
 pub(super) async fn begin_epoch(lane: &Lane, instance: &str, start: EpochStart) -> Result<(), SourceError> {
     let EpochStart { epoch, server_id, log_base, at, gtid, versions_to, earlier } = start;
     let (file, gtid) = (log_name(&log_base, at.log_index), gtid.to_string());
@@ -247,10 +250,11 @@ pub(super) async fn begin_epoch(lane: &Lane, instance: &str, start: EpochStart) 
     }
 }
 
-/// A row of `weft.capture` for an epoch, and what it may replace: instance, epoch, server.
+/// The new values of a row of `weft.capture`, followed by the instance, epoch and server id for the `WHERE`
+/// clause.
 type EpochRow = (u32, u32, String, u64, String, u64, String, u32, u32);
 
-/// Gives what is stored then. It may run twice, and another node may have been first.
+/// Returns the row as it is stored afterwards. This may run twice, and another node may have written first.
 async fn store_epoch(
     conn: &mut Conn,
     instance: String,
@@ -270,7 +274,7 @@ async fn store_epoch(
     read(conn, instance, false).await
 }
 
-/// Where the channel out of the instance begins; None: it did not begin yet.
+/// Returns where a channel from this instance started, or `None` if it has not started yet.
 pub(super) async fn channel_start(
     lane: &Lane,
     instance: &str,
@@ -284,7 +288,7 @@ pub(super) async fn channel_start(
     row.map(|row| parse_channel(lane, channel, row)).transpose()
 }
 
-/// Writes, the first time, where the channel begins, and gives what is stored.
+/// Stores the channel's start position unless one exists, and returns the stored one.
 pub(super) async fn begin_channel(
     lane: &Lane,
     instance: &str,
@@ -328,8 +332,8 @@ pub(super) async fn read_channel(
     conn.exec_first(select, (channel, instance)).await
 }
 
-/// A row of another instance is a place in another binlog: it came here with a dump or by native
-/// replication.
+/// Replaces any row of another instance. Such a row came with a dump or by native replication, and refers to
+/// a different binlog.
 async fn store_channel(
     conn: &mut Conn,
     instance: String,

@@ -1,18 +1,19 @@
-//! SQL that finds rows by the values of a key, also where `=` is not the right comparison.
+//! Builds SQL conditions that find rows by key values, including prefix keys and other cases in which `=` is
+//! not the right comparison.
 
 use weft_core::catalog::Column;
 use weft_core::key::exact::is_weighed;
 
-/// Values of one statement at most, where each needs its own range of an index.
+/// The maximum number of values in one statement, if each needs its own index range.
 const PROBES_MAX: usize = 100;
 
-/// When a column matches a value.
+/// How a column is compared with a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeyMatch {
     /// They are equal in the column's collation.
     Whole,
-    /// They also have the same bytes, apart from trailing spaces. This is how key hashes identify a row in a collation that
-    /// Weft does not weigh.
+    /// They also have the same bytes, apart from trailing spaces. This is how key hashes identify a row in a
+    /// collation for which Weft computes no collation keys.
     Bytes,
     /// Their first `length` characters are equal.
     ///
@@ -37,7 +38,7 @@ impl KeyMatch {
     }
 }
 
-/// How many values one statement may look up in a key with these columns, where others may look up `usual`.
+/// Returns how many values of this key one statement may look up. `usual` is the limit for ordinary keys.
 pub fn values_max(mut key: impl Iterator<Item = KeyMatch>, usual: usize) -> usize {
     if key.any(|one| matches!(one, KeyMatch::Prefix { scans: false, .. })) { PROBES_MAX } else { usual }
 }

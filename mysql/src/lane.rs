@@ -1,4 +1,5 @@
-//! A session that is kept between calls and opened again when it broke.
+//! A reusable session to an instance's primary, which reconnects automatically and limits the duration of
+//! each call.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,13 +14,13 @@ use super::connect::{Endpoint, SessionRole, connect, is_connection_lost};
 use super::servers::{Primary, Servers};
 use super::source_error::failed;
 
-/// One session for calls of one kind; the next call waits until the one before it is through.
+/// One session for one kind of call. Calls run one at a time.
 #[derive(Debug)]
 pub(super) struct Lane {
     servers: Arc<Servers>,
     timeout: Duration,
-    /// Taken out during a call: a call that fails or is cancelled midway leaves none behind, so
-    /// that nobody reads its answer as their own. Kept for the primary that it was opened to.
+    /// The session, and the primary to which it was opened. A call takes it out, and does not put it back if
+    /// it fails or is cancelled, so that the next call cannot read a leftover result.
     kept: Mutex<Option<(Primary, Conn)>>,
 }
 
@@ -29,12 +30,12 @@ impl Lane {
         Lane { servers, timeout, kept: Mutex::new(None) }
     }
 
-    /// Where calls go now.
+    /// The server to which calls currently go.
     pub(super) fn endpoint(&self) -> Endpoint {
         self.servers.primary().endpoint
     }
 
-    /// Ends the kept session. The next call opens another.
+    /// Closes the session. The next call opens another.
     pub(super) async fn close(&self) {
         let kept = self.kept.lock().await.take();
         if let Some((_, conn)) = kept {
@@ -42,8 +43,8 @@ impl Lane {
         }
     }
 
-    /// Runs the statements of `call`, which may run twice: a kept session that turns out dead is
-    /// replaced once. `what` is said in errors.
+    /// Runs `call`. If the reused session turns out to be dead, `call` runs a second time on a new one.
+    /// `what` describes the call in error messages.
     pub(super) async fn run<T, F>(&self, what: &str, call: F) -> Result<T, SourceError>
     where
         F: for<'a> Fn(&'a mut Conn) -> BoxFuture<'a, Result<T, Error>> + Send + Sync,
@@ -89,9 +90,10 @@ impl Lane {
     }
 }
 
-/// A session keeps the settings that it began with: heartbeats that nobody can read would outlast the `SET GLOBAL` that mends them.
+/// Decides whether a new session may be reused. A session keeps its initial settings, so it would keep
+/// logging unreadable heartbeats after a `SET GLOBAL` has fixed them.
 async fn logs_whole_rows(conn: &mut Conn) -> bool {
     let said = conn.variables(["binlog_format", "binlog_row_image"]).await;
-    // Where it has no format to choose, it logs rows.
+    // A server without `binlog_format` always logs rows.
     said.is_ok_and(|[format, image]| matches!(format.as_str(), "ROW" | "") && image == "FULL")
 }

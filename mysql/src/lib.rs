@@ -1,4 +1,9 @@
-//! The real ports to MariaDB and MySQL: sessions whose settings are all explicit.
+//! All of Weft's access to MySQL and MariaDB servers.
+//!
+//! This crate implements the database traits of `weft_actors::ports`. [`source`] reads an instance's binlog,
+//! [`apply`] writes replicated changes to a target, and [`serve`] serves archived binlogs to replicas.
+//! Sessions are opened by [`connect`](mod@connect), which sets every relevant session variable, so that no
+//! statement depends on a server's defaults.
 
 pub mod apply;
 pub mod archive;

@@ -1,4 +1,5 @@
-//! Finds the place in a server's binlog at which a channel is told to begin, by reading the binlog.
+//! Resolves a channel's configured start, which is a file position or a GTID set, to an exact place in the
+//! binlog, by reading the binlog.
 
 use futures::FutureExt;
 use mysql_async::Row;
@@ -18,14 +19,14 @@ use super::identify::{gtids, parse_gtid};
 use super::lane::Lane;
 use super::stream::{self, EventForm, ReplicaIds};
 
-/// What the server says of its binlog.
+/// The server's list of binlog files, and its GTID sets.
 #[derive(Clone)]
 pub(super) struct Binlog {
     server_id: u32,
     /// Oldest first.
     pub files: Vec<BinlogFile>,
     executed: String,
-    /// What is in none of the files.
+    /// The GTIDs that are no longer in any file.
     pub purged: String,
 }
 
@@ -88,7 +89,7 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// Whether the file is there and as long as that.
+    /// Checks that the file exists and reaches this position.
     fn known(&self, file: &str, position: u64) -> Result<(), SourceError> {
         let (Some(first), Some(last)) = (self.binlog.files.first(), self.binlog.files.last()) else {
             return Err(SourceError::Refused(super::identify::no_binlog(&self.endpoint.address())));
@@ -108,14 +109,14 @@ impl Search<'_> {
         }
     }
 
-    /// The newest file before which is nothing but what is among the GTIDs.
+    /// Returns the newest file that is preceded only by transactions in `wanted`.
     async fn file_of(&self, wanted: &GtidPosition, executed: &GtidPosition) -> Result<String, SourceError> {
         let shared = wanted.shared_with(executed);
         if shared.is_empty() {
             return Err(refused(LocateError::Foreign));
         }
         let files = &self.binlog.files;
-        // Of the first `good` files it is known to hold, of those from `bad` on that it does not.
+        // A binary search: the first `good` files qualify, and those from `bad` on do not.
         let (mut good, mut bad) = (0, files.len());
         while good < bad {
             let middle = good + (bad - good) / 2;
@@ -135,7 +136,7 @@ impl Search<'_> {
         }
     }
 
-    /// The GTIDs before a file, as its head has them.
+    /// Returns the GTIDs that precede a file, according to its first events.
     async fn before(&self, file: &str) -> Result<GtidPosition, SourceError> {
         let head = StartAt::File { file: file.to_owned(), position: FIRST_EVENT };
         let place = self.read(Finder::new(&head, file, GtidPosition::default()), file).await?;
@@ -162,7 +163,7 @@ impl Search<'_> {
     }
 }
 
-/// Of two names of one binlog.
+/// Whether both names belong to one binlog, and `file` is the older one.
 fn is_older(file: &str, first: &str) -> bool {
     match (split_log_name(file), split_log_name(first)) {
         (Some((base, index)), Some((first_base, first_index))) => base == first_base && index < first_index,

@@ -1,4 +1,5 @@
-//! A table as a statement finds it.
+//! Reads the facts about a table that decide whether a DDL statement may run on it: its definition digest,
+//! key, TIMESTAMP columns and cascades, and the server's time zones.
 
 use mysql_async::Error;
 use weft_actors::ports::holding::TableLook;
@@ -13,7 +14,8 @@ use crate::connect::{Endpoint, SessionRole, connect};
 use crate::definition::create_table::DefinitionDigest;
 use crate::names::name_case;
 
-/// In a session of [`SessionRole::Control`], as `sql_mode` changes how a definition is printed.
+/// Requires a session with the role [`SessionRole::Control`], because `sql_mode` changes how a definition is
+/// printed.
 pub(crate) async fn read(conn: &mut Conn, table: &TableName, time: Micros) -> Result<TableLook, Error> {
     const KEY: &str = "SELECT COLUMN_NAME, COLLATION_NAME IS NOT NULL FROM information_schema.COLUMNS WHERE \
                        TABLE_SCHEMA = ? AND TABLE_NAME = ? AND COLUMN_KEY = 'PRI'";
@@ -40,12 +42,14 @@ async fn zones(conn: &mut Conn, time: Micros) -> Result<ServerZones, Error> {
     Ok(ServerZones { default_zone, system_offset: format!("{sign}{:02}:{:02}", minutes / 60, minutes % 60) })
 }
 
+/// Reads the facts on a new session.
+///
 /// # Errors
-/// Why the server does not say, in a line.
+/// A one-line description of the failure.
 pub async fn at(endpoint: &Endpoint, table: &TableName, time: Micros) -> Result<TableLook, String> {
     let mut conn = connect(endpoint, SessionRole::Control).await.map_err(|error| error.to_string())?;
     let look = read(&mut conn, table, time).await.map_err(|error| error.to_string())?;
-    // The answer is there; how the connection ends does not change it.
+    // The result is complete, so an error in disconnecting does not matter.
     let _ = conn.disconnect().await;
     Ok(look)
 }

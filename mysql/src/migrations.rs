@@ -26,7 +26,7 @@ use super::lane::Lane;
 use super::schema::{MIGRATION, SKIPPED_GAP};
 use super::servers::Servers;
 
-/// Less than the node that asks waits for an answer.
+/// Shorter than the timeout of the requesting node.
 const TIMEOUT: Duration = Duration::from_secs(4);
 /// As long as the records in `weft.ddl` are kept.
 const KEPT_DAYS: u32 = 400;
@@ -48,10 +48,10 @@ impl MigrationStore {
         MigrationStore { instance: instance.to_owned(), lane: Lane::new(servers, TIMEOUT) }
     }
 
-    /// The primary's server id and the end of its binlog; None: it writes no binlog.
+    /// Returns the primary's server id and the end of its binlog, or `None` if binary logging is off.
     ///
     /// # Errors
-    /// Here and below: the server does not answer, or refuses.
+    /// This and the following methods fail if the server does not respond, or rejects a statement.
     pub async fn position(&self) -> Result<Option<(u32, LogPosition)>, SourceError> {
         self.lane.run("reading the binlog position", |conn| position(conn).boxed()).await
     }

@@ -1,9 +1,10 @@
-//! Reads views, triggers, stored routines and events. The decisions are [`weft_core::ddl::objects`]'s.
+//! Reads the definitions of views, triggers, stored routines and events. [`weft_core::ddl::objects`] decides
+//! what to do with them.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `query` | the queries on `information_schema`, which `weft verify` runs too |
-//! | `privileges` | what an account needs to see the objects, and to create them |
+//! | `query` | Builds the `information_schema` queries, which `weft verify` runs too. |
+//! | `privileges` | Lists the privileges needed to see and to create the objects. |
 
 pub mod privileges;
 pub mod query;
@@ -22,27 +23,31 @@ use crate::names::name_case;
 use privileges::lacking_to_read;
 use query::ObjectQuery;
 
-/// Why there is no answer.
+/// Why the stored objects could not be read.
 #[derive(Debug, thiserror::Error)]
 pub enum ObjectsError {
-    /// The server would leave objects out without an error. With the statements that grant what is missing.
+    /// The account lacks privileges, so the server would silently omit objects. Contains the `GRANT`
+    /// statements that fix this.
     #[error("Weft's account cannot see the stored objects. Run this on that server: {0}")]
     Hidden(String),
     #[error("{}", cause(.0))]
     Query(#[from] Error),
 }
 
+/// Reads the objects on a new session.
+///
 /// # Errors
-/// Why the server does not answer, in a line.
+/// A one-line description of the failure.
 pub async fn at(endpoint: &Endpoint, question: &ObjectQuestion) -> Result<ObjectLook, String> {
     let mut conn = connect(endpoint, SessionRole::Control).await.map_err(|error| error.to_string())?;
     let look = read(&mut conn, question).await.map_err(|error| error.to_string())?;
-    // The answer is there; how the connection ends does not change it.
+    // The result is complete, so an error in disconnecting does not matter.
     let _ = conn.disconnect().await;
     Ok(look)
 }
 
-/// In a session of [`SessionRole::Control`], as `sql_mode` changes how a view is printed.
+/// Requires a session with the role [`SessionRole::Control`], because `sql_mode` changes how a view is
+/// printed.
 pub(crate) async fn read(conn: &mut Conn, question: &ObjectQuestion) -> Result<ObjectLook, ObjectsError> {
     let (dialect, grants) = (conn.dialect(), Grants::read(conn).await?);
     if let Some(fix) = lacking_to_read(dialect, &grants, &question.objects).statements(&grants) {
@@ -77,7 +82,7 @@ pub(crate) async fn read(conn: &mut Conn, question: &ObjectQuestion) -> Result<O
     Ok(look)
 }
 
-/// None: the object is gone, or the server does not print it.
+/// Runs `SHOW CREATE`. Returns `None` if the object no longer exists, or the server does not print it.
 async fn printed(
     conn: &mut Conn,
     object: &StoredObject,
@@ -113,7 +118,7 @@ async fn printed(
     Ok(whole())
 }
 
-/// None: there is no such table.
+/// Returns `None` if the table does not exist.
 async fn replayed_table(
     conn: &mut Conn,
     name: &TableName,

@@ -1,4 +1,4 @@
-//! Asks again and again whether an instance's primary can be got at from here.
+//! A health check that repeatedly tests whether this node can reach an instance's primary.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,15 +9,15 @@ use super::conn::Conn;
 use super::connect::{SessionRole, connect};
 use super::servers::Servers;
 
-/// How long the primary may take to answer over the session that is kept. Over a new one it may take longer, as all
-/// servers are asked then.
+/// The timeout on the reused session. A new session gets longer, because all servers are queried to find the
+/// primary.
 const ANSWER_MAX: Duration = Duration::from_millis(1500);
 const OPEN_MAX: Duration = Duration::from_secs(2);
 
-/// One session that is kept for the question, so that a busy server need not open one each time.
+/// Reuses one session, so that a busy server need not open one for each check.
 pub struct PrimaryProbe {
     servers: Arc<Servers>,
-    /// To the server that was the primary when it was asked last.
+    /// A session to the server that was the primary at the last check.
     kept: Option<Conn>,
 }
 
@@ -32,7 +32,7 @@ impl PrimaryProbe {
         timeout(limit, self.ask()).await.unwrap_or(false)
     }
 
-    /// A session that fails, or is given up midway, is not kept.
+    /// The session is not reused if the check fails or is cancelled.
     async fn ask(&mut self) -> bool {
         if let Some(conn) = self.kept.take() {
             self.kept = takes_writes(conn).await;

@@ -1,4 +1,5 @@
-//! Views, triggers and routines, by which a change that was logged as a statement may have written other tables.
+//! Reads the SQL text of views, triggers and routines, to find out which other tables a write that was logged
+//! as a statement may have changed.
 
 use futures::FutureExt;
 use mysql_async::Error;
@@ -12,7 +13,7 @@ use super::connect::is_connection_lost;
 use super::grants::Grants;
 use super::lane::Lane;
 
-// Each by its name, for which no server opens other tables.
+// Each query names one object, so that the server opens no other tables.
 const VIEW: &str =
     "SELECT VIEW_DEFINITION FROM information_schema.VIEWS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?";
 const TRIGGERS: &str = "SELECT ACTION_STATEMENT FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = ? AND EVENT_OBJECT_TABLE = ?";
@@ -20,7 +21,7 @@ const ROUTINES: &str = "SELECT ROUTINE_DEFINITION FROM information_schema.ROUTIN
 
 /// See [`weft_actors::ports::SourceMetadata::programs`].
 pub(super) async fn at(lane: &Lane, entry: &ProgramEntry) -> Result<Vec<StoredProgram>, SourceError> {
-    // What a server cannot show stops directions at one change, and not the capture.
+    // If the server cannot show a program, directions stop at that change, but capture continues.
     let or_hidden = |read| match read {
         Err(error @ Error::Server(_)) if !is_connection_lost(&error) => Ok(vec![StoredProgram::Hidden]),
         read => read,

@@ -1,4 +1,5 @@
-//! How far the native replicas of an instance are behind its primary.
+//! Measures how far the native replicas of an instance are behind its primary, and finds one that is up to
+//! date.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,10 +20,10 @@ use crate::servers::Servers;
 
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
-/// Connects to nothing before it is asked.
+/// Connects on first use.
 pub(crate) struct ReplicaWatch {
     servers: Arc<Servers>,
-    /// One to each of them.
+    /// One session for each server.
     lanes: Vec<Lane>,
     began: Instant,
     trail: Mutex<PrimaryTrail>,
@@ -36,8 +37,8 @@ impl ReplicaWatch {
         ReplicaWatch { servers, lanes, began: Instant::now(), trail: Mutex::default() }
     }
 
-    /// The address of one that lacks what the primary had `lag_max` ago. One that does not answer is not waited for: a
-    /// primary that died stays among the servers.
+    /// Returns the address of a replica that lacks what the primary had `lag_max` ago. Unreachable servers
+    /// are ignored, because a dead primary stays in the list.
     pub async fn lagging(&self, lag_max: Duration) -> Option<String> {
         let primary = self.servers.primary().endpoint;
         let primary =
@@ -56,7 +57,7 @@ async fn committed(lane: &Lane) -> Option<GtidPosition> {
     asked.await.ok()?.parse().ok()
 }
 
-/// A native replica of the instance that has the heartbeat of a moment ago; None: it has none that does.
+/// Returns a native replica that has a recent heartbeat of the instance, if there is one.
 pub async fn up_to_date(instance: &str, servers: &Servers, now: Micros) -> Option<Endpoint> {
     const BEHIND_MAX_US: u64 = 10_000_000;
     let primary = servers.primary().endpoint;

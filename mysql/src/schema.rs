@@ -1,7 +1,7 @@
-//! Everything of Weft's own in an instance: the schema `weft`.
+//! Defines the tables of the schema `weft`, in which Weft stores its own state in each instance.
 //!
-//! All names compare by bytes (`utf8mb4_bin`), so that two channels whose names differ only in case
-//! never share a row. The tables are InnoDB, so that what is written there commits with the data.
+//! All names compare by bytes (`utf8mb4_bin`), so that two channels whose names differ only in case never
+//! share a row. The tables use InnoDB, so that their rows commit together with the replicated data.
 
 pub mod homes;
 
@@ -10,22 +10,23 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::dialect::Dialect;
 
-/// What a table got after the first release, in the order of the releases. Column definitions are
-/// those of `create`.
+/// Columns that were added to a table after the first release. Their definitions match those in `create`.
 #[derive(Debug, Clone, Copy)]
 pub struct Added {
     pub table: &'static str,
-    /// The column by which one sees that a table has it.
+    /// The column whose presence shows that the table has been upgraded.
     pub column: &'static str,
     pub alter: &'static str,
-    /// Else replication goes on without it where the account may not alter: no release has asked for that right.
+    /// If false, replication continues without the column when the account lacks the ALTER privilege, which
+    /// no release has required.
     pub is_needed: bool,
 }
 
-/// What a server answers where one of [`ADDED`] is not there yet.
+/// The error that a server returns if a column of [`ADDED`] is still missing.
 pub(crate) const UNKNOWN_COLUMN: u16 = 1054;
 
-/// The later columns. All have a default, so that a node of the release before goes on writing.
+/// The added columns, in release order. All have a default, so that nodes of the previous release can keep
+/// writing.
 pub const ADDED: [Added; 6] =
     [CONFLICT_ADDED, CAPTURE_ADDED, START_ADDED, KIND_ADDED, MERGED_ADDED, EARLIER_ADDED];
 
@@ -127,8 +128,9 @@ CREATE TABLE IF NOT EXISTS `weft`.`mark` (
   PRIMARY KEY (`channel`, `source`, `shard`)
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
 
-/// One row per instance whose binlog this server has; its own is written by its node. Rows whose name begins with
-/// `/clock/` keep what the server's clock said where heartbeats were missing, and `/copy` counts chunks.
+/// One row for each instance whose heartbeat has reached this server. Rows whose name begins with `/clock/`
+/// store readings of the server's clock for times when heartbeats were missing. The row `/copy` counts
+/// chunks.
 const HEARTBEAT: &str = "\
 CREATE TABLE IF NOT EXISTS `weft`.`heartbeat` (
   `instance` VARCHAR(130) NOT NULL,
@@ -151,7 +153,7 @@ CREATE TABLE IF NOT EXISTS `weft`.`capture` (
   PRIMARY KEY (`instance`)
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
 
-/// Where each channel out of the instance begins. A row of another instance came with a copy of that.
+/// Where each channel from this instance starts. A row that names another instance was restored from a dump.
 const START: &str = "\
 CREATE TABLE IF NOT EXISTS `weft`.`start` (
   `channel` VARCHAR(64) NOT NULL,
@@ -195,7 +197,7 @@ CREATE TABLE IF NOT EXISTS `weft`.`conflict` (
   KEY `key_hash` (`key_hash`, `id`)
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
 
-/// The copies into this instance. Made with the first, so that it is not among [`TABLES`].
+/// The copy jobs into this instance. The table is created with the first job, so it is not among [`TABLES`].
 pub const COPY: &str = "\
 CREATE TABLE IF NOT EXISTS `weft`.`copy` (
   `channel` VARCHAR(64) NOT NULL,
@@ -207,7 +209,7 @@ CREATE TABLE IF NOT EXISTS `weft`.`copy` (
   PRIMARY KEY (`channel`, `source`, `table_schema`, `table_name`)
 ) ENGINE = InnoDB ROW_FORMAT = DYNAMIC DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
 
-/// The side lines of the directions into this instance. Made with the first.
+/// The held-table queues of the directions into this instance. Created with the first queue.
 pub const LINE: WeftTable = WeftTable {
     name: "line",
     create: "\
@@ -224,7 +226,7 @@ CREATE TABLE IF NOT EXISTS `weft`.`line` (
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
 };
 
-/// What became of the statements of sources. Made once a channel replicates them.
+/// The outcome of each replicated DDL statement. Created once a channel replicates DDL.
 pub const DDL: WeftTable = WeftTable {
     name: "ddl",
     create: "\
@@ -245,7 +247,7 @@ CREATE TABLE IF NOT EXISTS `weft`.`ddl` (
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
 };
 
-/// The `outcome` of a row of [`DDL`] that stands for whatever statements were in a gap that the direction skipped.
+/// The `outcome` of a row of [`DDL`] that represents all statements in a gap that the direction skipped.
 pub(crate) const SKIPPED_GAP: &str = "gap";
 
 /// The approvals of the migrations that were run at this instance. Created with the first.
@@ -278,7 +280,7 @@ CREATE TABLE IF NOT EXISTS `weft`.`switchover` (
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
 };
 
-/// How far the channels that are compared all the time have come with each table. Made with the first.
+/// The progress of continuous comparison, by channel and table. Created when it is first written.
 pub const VERIFY: WeftTable = WeftTable {
     name: "verify",
     create: "\
@@ -309,7 +311,7 @@ CREATE TABLE IF NOT EXISTS `weft`.`unverified` (
 ) ENGINE = InnoDB ROW_FORMAT = DYNAMIC DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
 };
 
-/// What merged rows hold on credit: see `weft_core::sink::merge`. Made once the instance merges.
+/// The credits of merged rows: see `weft_core::sink::merge`. Created once the instance uses the merge rule.
 pub const CREDIT: WeftTable = WeftTable {
     name: "credit",
     create: "\
@@ -342,7 +344,8 @@ CREATE TABLE IF NOT EXISTS `weft`.`orphan` (
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
 };
 
-/// Always empty: see `apply::ahead`, which has a row refused by it before each savepoint. Made at a MariaDB that is a target.
+/// Works around a MariaDB bug with FULLTEXT indexes and savepoints: see `apply::ahead`. The table is always
+/// empty, and is created on MariaDB targets.
 pub const FULLTEXT_GUARD: WeftTable = WeftTable {
     name: "fulltext_guard",
     create: "\
@@ -379,17 +382,17 @@ pub fn account(user: &str) -> String {
     format!("'{}'@'%'", user.replace('\'', "''"))
 }
 
-/// Name of the server-wide lock (`GET_LOCK`) that the session of a shard holds at the target while
-/// it lives: who holds it owns the shard. `source` is the full name of the instance read from.
+/// The name of the user-level lock (`GET_LOCK`) that a shard's session holds at the target. The session that
+/// holds the lock owns the shard. `source` is the full name of the source instance.
 ///
-/// A hash, because lock names end at 64 characters and the names are longer:
-/// `weft.` + 16 hexadecimal digits of XXH3-64 over channel, a zero byte and source + `.` + shard.
+/// Lock names are limited to 64 characters, so the name is `weft.<hash>.<shard>`. The hash is 16 hexadecimal
+/// digits of XXH3-64 over the channel, a zero byte and the source.
 pub fn owner_lock(channel: &str, source: &str, shard: u16) -> String {
     let hash = xxh3_64(format!("{channel}\0{source}").as_bytes());
     format!("weft.{hash:016x}.{shard}")
 }
 
-/// Name of the lock that the session holds in which statements on the table are run.
+/// The name of the lock that a session holds while it runs DDL on the table.
 pub fn statement_lock(table: &TableName) -> String {
     format!("weft.ddl.{:016x}", xxh3_64(table.quoted().to_lowercase().as_bytes()))
 }

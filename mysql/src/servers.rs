@@ -1,5 +1,7 @@
-//! The servers of one instance, and which of them is its primary now. Whoever talks to the instance asks
-//! here where to; only [`Servers::find`] and its kin change the answer.
+//! Tracks the servers of one instance, and which of them is currently the primary.
+//!
+//! All code that connects to the instance gets the address from [`Servers`]. Only [`Servers::find`] and the
+//! related search methods change the current primary.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -18,13 +20,14 @@ use super::galera;
 use super::identify;
 use super::source_error::failed;
 
-/// Longest wait for what a server says of itself, connecting included.
+/// The timeout for identifying a server, including the connection.
 const ANSWER_MAX: Duration = Duration::from_secs(8);
-/// The same where the question is only whether the primary can be got at. Shorter than who asks waits, so that a dead
-/// host among the servers does not hide the living.
+/// The timeout for checking only whether the primary is reachable. It is shorter than the caller's, so that
+/// one dead host does not hide the live ones.
 const REACH_MAX: Duration = Duration::from_millis(1500);
 
-/// The same for a server that an operator names: who passes the question on waits for five seconds.
+/// The timeout for a server that an operator names. The node that forwards the request waits for five
+/// seconds.
 const NAMED_MAX: Duration = Duration::from_secs(3);
 
 /// The servers of an instance.
@@ -34,7 +37,7 @@ pub struct Servers {
     instance: String,
     /// In the order of the configuration; at least one.
     endpoints: Vec<Endpoint>,
-    /// None: the account of the endpoints also writes to the replicated tables.
+    /// `None` if the endpoints' account also writes to the replicated tables.
     apply: Option<ApplyAccount>,
     current: Mutex<CurrentPrimary>,
 }
@@ -43,11 +46,11 @@ pub struct Servers {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct CurrentPrimary {
     index: usize,
-    /// Of the server that answered there; 0: none was found yet.
+    /// The id of the server found there, or 0 if none has been found yet.
     server_id: u32,
 }
 
-/// What the primary is looked for.
+/// What the caller needs the primary for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum PrimaryUse {
     Write,
@@ -55,11 +58,11 @@ enum PrimaryUse {
     Read,
 }
 
-/// Where to connect.
+/// The primary's address and id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Primary {
     pub endpoint: Endpoint,
-    /// Of the server that was found there; 0: not known.
+    /// The id of the server found there, or 0 if it is unknown.
     pub server_id: u32,
 }
 
@@ -79,7 +82,7 @@ impl Servers {
         Servers { instance: instance.to_owned(), endpoints, apply: None, current }
     }
 
-    /// The same, with the account that writes to the replicated tables.
+    /// Sets the account that writes to the replicated tables.
     #[must_use]
     pub fn with_apply_account(self, apply: Option<ApplyAccount>) -> Servers {
         Servers { apply, ..self }
@@ -97,7 +100,7 @@ impl Servers {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The primary as it was found last; the first server before that.
+    /// Returns the primary that was last found, or the first server if none has been found yet.
     pub fn primary(&self) -> Primary {
         let CurrentPrimary { index, server_id } = *self.now();
         Primary { endpoint: self.endpoints[index].clone(), server_id }
@@ -107,7 +110,7 @@ impl Servers {
         &self.endpoints
     }
 
-    /// Whether there is nothing to choose.
+    /// Whether the instance has only one server.
     pub fn is_one(&self) -> bool {
         self.endpoints.len() == 1
     }
@@ -117,15 +120,16 @@ impl Servers {
         self.is_one() || self.now().server_id != 0
     }
 
-    /// Asks all servers, over new connections, and goes to the primary from now on.
+    /// Queries all servers over new connections, and remembers which is the primary.
     ///
     /// # Errors
-    /// None can be reached, none or more than one is the primary, or it lacks what was captured.
+    /// No server can be reached, there is not exactly one primary, or the primary lacks transactions that
+    /// were captured.
     pub async fn find(&self, last: Option<&LastCaptured>) -> Result<SourceIdentity, SourceError> {
         self.find_for(PrimaryUse::Write, last).await
     }
 
-    /// The same for capture, which also reads a primary that was made read-only.
+    /// Like [`Self::find`], but for capture, which also reads from a primary that was made read-only.
     pub(super) async fn find_to_read(
         &self,
         last: Option<&LastCaptured>,
@@ -159,24 +163,25 @@ impl Servers {
         chosen.is_ok_and(|(_, identity)| identity.server.server_id == server_id)
     }
 
-    /// The primary, whatever it lacks, if it can be got at from here now.
+    /// Returns the primary if this node can reach it now, even if it lacks captured transactions.
     pub async fn reached(&self) -> Option<Endpoint> {
         let (index, _) = self.look(PrimaryUse::Write, None, REACH_MAX).await.ok()?;
         Some(self.endpoints[index].clone())
     }
 
-    /// The same, also if it was made read-only.
+    /// Like [`Self::reached`], but also accepts a primary that was made read-only.
     pub(super) async fn reached_to_read(&self) -> Option<Endpoint> {
         let (index, _) = self.look(PrimaryUse::Read, None, REACH_MAX).await.ok()?;
         Some(self.endpoints[index].clone())
     }
 
-    /// By what those say of themselves that can be got at from here now.
+    /// Asks the reachable servers whether one has been promoted to replace the server `old`.
     pub(super) async fn promotion_over(&self, old: u32, seen: Option<u32>) -> Promotion {
         promotion_over(old, &self.candidates(self.endpoints.iter()).await, self.endpoints.len(), seen)
     }
 
-    /// The same without waiting for the primary, which may be silent, where all others say that they are not promoted.
+    /// Like [`Self::promotion_over`], but does not wait for a possibly unresponsive primary if all other
+    /// servers report that they are not promoted.
     pub(super) async fn promotion_by_standbys(&self, old: u32) -> Promotion {
         let primary = self.now().index;
         let (before, behind) = (&self.endpoints[..primary], &self.endpoints[primary + 1..]);
@@ -188,8 +193,8 @@ impl Servers {
         promotion_over(old, &answered, self.endpoints.len(), None)
     }
 
-    /// Where the server with this id was found, until that is [forgotten](Self::forget); it counts as the primary from now
-    /// on. Who connects there is to ask it for its id.
+    /// Returns the address of the server with this id, and treats it as the primary until [`Self::forget`] is
+    /// called. The caller must verify the id after connecting.
     pub(super) async fn with_id(&self, server_id: u32) -> Result<Endpoint, SourceError> {
         if self.is_one() || self.now().server_id == server_id {
             return Ok(self.primary().endpoint);
@@ -215,11 +220,11 @@ impl Servers {
         self.now().server_id = 0;
     }
 
-    /// Whether `new` can be the instance's server from now on, an operator says that it is. Gives those of the
-    /// present ones that stay as its replicas, by their place in the configuration.
+    /// Checks that `new`, which an operator has named, can become the instance's primary. Returns the
+    /// configuration indexes of the current servers that remain as its replicas.
     ///
     /// # Errors
-    /// Why it cannot, in one line.
+    /// A one-line reason why it cannot.
     pub async fn successor(
         &self,
         new: &Endpoint,
@@ -299,7 +304,7 @@ impl Servers {
         }
     }
 
-    /// Those that can be got at from here now.
+    /// Identifies those of the endpoints that are reachable now.
     async fn candidates(&self, endpoints: impl Iterator<Item = &Endpoint>) -> Vec<Candidate> {
         let asked = join_all(endpoints.map(|endpoint| self.ask(endpoint, REACH_MAX))).await;
         let (mut candidates, roles): (Vec<Candidate>, Vec<ReadOnlyRole>) =
@@ -312,7 +317,7 @@ impl Servers {
         let asking = async {
             let mut conn = connect(endpoint, SessionRole::Control).await?;
             let identity = identify_with_role(&mut conn, endpoint, &self.instance).await;
-            // The answer is there; how the connection ends does not change it.
+            // The result is complete, so an error in disconnecting does not matter.
             let _ = conn.disconnect().await;
             identity
         };
@@ -341,7 +346,7 @@ async fn identify_with_role(
     Ok(ServerReport { identity, role, member })
 }
 
-/// What a person can mend is said first: one that is refused comes back by no waiting.
+/// Combines the failures. Refusals come first, because they need an operator and do not end by waiting.
 fn all_failed(mut failures: Vec<SourceError>) -> SourceError {
     failures.sort_by_key(|error| matches!(error, SourceError::Unreachable(_)));
     let reasons: Vec<String> = failures.iter().map(|error| error.reason().text).collect();

@@ -40,8 +40,8 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often the node checks whether the server is still the primary.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
-/// A server as a source instance. Keeps two connections (one for questions, one for the
-/// heartbeat) and opens one for each dump; opens them again by itself.
+/// A MySQL or MariaDB instance as a source. It keeps one connection for queries and one for the heartbeat,
+/// reopens them automatically, and opens another for each dump.
 pub struct ServerSource {
     /// Full name, `site.instance`.
     instance: String,

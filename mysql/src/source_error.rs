@@ -1,4 +1,4 @@
-//! What a server's error means for capture: to try again, or what an administrator has to do.
+//! Classifies a source server's errors as temporary, or as needing an administrator, and adds advice.
 
 use mysql_async::Error;
 use weft_actors::ports::SourceError;
@@ -8,7 +8,7 @@ use super::connect::{Endpoint, cause, is_connection_lost};
 use super::dialect::Dialect;
 use super::schema::source_grants;
 
-/// The error of a call, with the rights that mend it.
+/// Converts the error of a call. `what` describes the call.
 pub(super) fn failed(endpoint: &Endpoint, dialect: Dialect, what: &str, error: &Error) -> SourceError {
     let text = format!("{what} failed at {}: {}", endpoint.address(), cause(error));
     match error {
@@ -25,11 +25,12 @@ const TRY_AGAIN: [u16; 2] = [1205, 1213];
 fn with_remedy(text: String, dialect: Dialect, user: &str, error: &Error) -> Reason {
     let Error::Server(server) = error else { return StopCode::ServerError.because(text) };
     match server.code {
-        // No right to a schema, a command, a column; a missing global privilege.
+        // A privilege is missing on a schema, a table or a column, or globally.
         1044 | 1142 | 1143 | 1227 => StopCode::MissingPrivilege
             .because(text)
             .and(format!("As an administrator, run: {}", source_grants(dialect, user))),
-        // Unknown database, table, column: Weft's own schema, as no other table is written here.
+        // An unknown database, table or column must be in Weft's own schema, because capture writes to no
+        // other.
         1049 | 1146 => StopCode::WeftSchema
             .because(text)
             .and("The schema weft is missing. Restart the node, which creates it"),

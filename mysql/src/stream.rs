@@ -1,4 +1,5 @@
-//! The binlog dump: whole events, as the server sent them or checked and without their checksums.
+//! Reads a binlog dump from a server, as a replica does, and returns whole events in batches. The events are
+//! either unchanged, or verified and stripped of their checksums.
 
 mod begin;
 mod failure;
@@ -19,16 +20,16 @@ use super::wire::WireSession;
 use failure::{broken, is_same_id, unframed};
 pub(super) use replica::{ReplicaId, ReplicaIds};
 
-/// Silence after which the server, or the way to it, is taken for dead.
+/// After this much silence, the server or the network is considered dead.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
-/// The same until the server has reached the position: by GTID it reads a whole file for it, and
-/// says nothing meanwhile.
+/// The limit until the server has reached the start position. To find a GTID it may read a whole file, and
+/// sends nothing meanwhile.
 const SEEK_MAX: Duration = Duration::from_secs(120);
 /// A batch ends after so many events or bytes.
 const BATCH_EVENTS_MAX: usize = 2_000;
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
-/// What is made of the events.
+/// The form in which events are returned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum EventForm {
     Canonical,
@@ -41,17 +42,17 @@ pub(super) enum EventForm {
 pub(super) struct Dump {
     /// None once it failed.
     session: Option<WireSession>,
-    /// None: they stay.
+    /// `None` if events keep their checksums.
     checksums: Option<Checksums>,
     /// What the last call returned.
     events: Events,
-    /// The first of them was awaited already, to see whether the server agrees to dump.
+    /// `events` already has the first event, which was read to confirm that the server accepts the dump.
     has_first: bool,
-    /// Returned by every call after the one that met it.
+    /// Once the dump has failed, every later call returns this error.
     failure: Option<SourceError>,
     /// The server has reached the position.
     reached: bool,
-    /// Where the last event ended that said so, in the file that it came from.
+    /// The last nonzero end position in an event header, for error messages.
     end: u32,
     endpoint: Endpoint,
     id: ReplicaId,
@@ -96,8 +97,8 @@ pub(super) async fn open(
     Ok(Box::new(dump))
 }
 
-/// Whether a dump says this of a file before any of the file's events: it tells where the dump is, and not
-/// what happened.
+/// Whether a dump sends this type of event at the start of a file. Such events describe the position, and not
+/// a change.
 fn is_head(kind: EventType) -> bool {
     use EventType::*;
     matches!(kind, Rotate | FormatDescription | PreviousGtids | BinlogCheckpoint | GtidList)
@@ -113,7 +114,7 @@ async fn within<T>(
 }
 
 impl Dump {
-    /// Takes the next event, awaited only as long as a living server is silent.
+    /// Reads the next event, and fails if the server is silent for too long.
     async fn wait(&mut self) -> Result<(), SourceError> {
         let limit = if self.reached { SILENCE_MAX } else { SEEK_MAX };
         match tokio::time::timeout(limit, self.event()).await {
@@ -122,8 +123,7 @@ impl Dump {
         }
     }
 
-    /// Takes the next event. Cancel-safe: what has arrived of an event stays with the session until it is
-    /// whole.
+    /// Reads the next event. This is cancel-safe, because the session buffers a partly received event.
     async fn event(&mut self) -> Result<(), SourceError> {
         let Some(session) = self.session.as_mut() else { return Err(self.lost()) };
         let event = match session.event().await {
@@ -136,7 +136,7 @@ impl Dump {
                 return Err(broken(&self.endpoint, &error));
             }
         };
-        // Made for an error alone: this runs for each event.
+        // The message is built lazily, because this code runs for each event.
         let unreadable = |why: String| unframed(&self.endpoint.address(), &why);
         let header = EventHeader::parse(event).map_err(|error| unreadable(error.to_string()))?;
         self.reached |= !is_head(header.kind);
@@ -146,7 +146,7 @@ impl Dump {
         };
         let event = checksums.strip(event).map_err(|error| {
             let place = match header.log_pos {
-                // MariaDB 11.4 and later say nothing within a transaction.
+                // MariaDB 11.4 and later log no end position inside a transaction.
                 0 => format!("behind {}", self.end),
                 end => format!("that ends at {end}"),
             };

@@ -33,7 +33,7 @@ use super::servers::Servers;
 use super::source_error::failed;
 pub use survey::missing_grants;
 
-/// Less than the node that asks waits for an answer.
+/// Shorter than the timeout of the requesting node.
 const TIMEOUT: Duration = Duration::from_secs(4);
 /// InnoDB refreshes its list of transactions only if nobody has read it for 100 ms.
 const TRANSACTIONS_EVERY: Duration = Duration::from_millis(110);
@@ -145,7 +145,7 @@ impl SwitchoverStore {
     }
 }
 
-/// After an error the lane drops the session, which releases both locks.
+/// After an error the session is dropped, which releases both locks.
 async fn carry_out(conn: &mut Conn, instance: String, order: SwitchoverOrder) -> Result<OrderResult, Error> {
     conn.query_drop(SETTINGS).await?;
     if order == SwitchoverOrder::Maintain && fence::record(conn, &instance).await?.is_none() {

@@ -1,4 +1,5 @@
-//! Sessions over TLS.
+//! The TLS modes for database connections, and their configuration for both the driver and Weft's own
+//! protocol client.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -21,18 +22,19 @@ use tokio_rustls::TlsConnector;
 /// connections are refused rather than trusted, and the tests fail.
 const UNVERIFIED_HOST: &str = "NotValidForName.invalid";
 
-/// How much of TLS an instance's sessions ask for.
+/// Whether an instance's sessions use TLS, and how they verify the server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum TlsMode {
-    /// None: what goes over the wire can be read.
+    /// The connection is not encrypted.
     #[default]
     Off,
-    /// Encrypted, to whoever answers.
+    /// The connection is encrypted, but the server's certificate is not verified.
     Required,
-    /// Only to a server whose certificate an authority has signed, for any host name. This is MySQL's `VERIFY_CA`.
+    /// A trusted authority must have signed the server's certificate, for any host name. This is MySQL's
+    /// `VERIFY_CA`.
     VerifyCa,
-    /// Only to a server whose certificate an authority has signed and names the host of the instance's
-    /// url.
+    /// A trusted authority must have signed the server's certificate, and it must name the host in the
+    /// instance's url.
     VerifyIdentity,
 }
 
@@ -40,12 +42,12 @@ pub enum TlsMode {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Tls {
     pub mode: TlsMode,
-    /// Certificates of the authorities, PEM; None: those that browsers trust.
+    /// A PEM file with the trusted authorities. `None` trusts those that browsers trust.
     pub ca: Option<PathBuf>,
 }
 
 impl Tls {
-    /// The same in the driver's words; None: without TLS.
+    /// Returns the driver's options, or `None` if TLS is off.
     pub(super) fn options(&self) -> Option<SslOpts> {
         let authorities = self.ca.iter().cloned().map(Into::into).collect();
         let options = SslOpts::default()
@@ -57,7 +59,7 @@ impl Tls {
         (self.mode != TlsMode::Off).then_some(options)
     }
 
-    /// The same for sessions of our own.
+    /// Returns the connector for Weft's own protocol client, or `None` if TLS is off.
     ///
     /// # Errors
     /// The authorities' file cannot be read, or holds no certificates.

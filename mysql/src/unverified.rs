@@ -127,7 +127,7 @@ impl DoubtStore {
     }
 
     /// # Errors
-    /// Here and below: the server does not answer, or refuses.
+    /// This and the following methods fail if the server does not respond, or rejects a statement.
     pub async fn read(&self) -> Result<Vec<StoredDoubt>, SourceError> {
         self.lane.run("reading weft.unverified", |conn| read(conn, self.instance.clone()).boxed()).await
     }
@@ -143,7 +143,7 @@ impl DoubtStore {
 
     /// Deletes the mark, unless it was renewed after it had been read.
     pub async fn clear(&self, doubt: &StoredDoubt) -> Result<(), SourceError> {
-        // The cause of a later release has another name in the table.
+        // A cause from a later release is read as `Unknown`, which is not its name in the table.
         let cause = Some(doubt.cause).filter(|cause| *cause != DoubtCause::Unknown).map(DoubtCause::as_str);
         self.delete(doubt, "marked = ? AND cause = IFNULL(?, cause)", [doubt.marked.0.into(), cause.into()])
             .await

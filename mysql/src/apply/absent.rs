@@ -1,4 +1,5 @@
-//! A column of the source's that the target does not have: which of its values have to wait, and for what.
+//! Handles a source column that the target's table lacks: decides whether a row must wait for the column, and
+//! tells the operator how to add it.
 
 use weft_core::binlog::value::Value;
 use weft_core::catalog::{Column, TableVersion};
@@ -15,14 +16,14 @@ use super::shape::Shape;
 
 pub(super) struct Absent {
     at: usize,
-    /// It had it, and a statement dropped it there.
+    /// The target had the column, and a statement dropped it there.
     pub dropped: bool,
     column: Column,
-    /// What rows get when it is added as the source added it.
+    /// The value that existing rows get if the column is added as it was at the source.
     default: ColumnDefault,
-    /// The target has one of this name, which it had at the source.
+    /// The target still has the column under this name, which it had earlier at the source.
     former_name: Option<String>,
-    /// The target has one of this name in its place, which the source does not have.
+    /// The target has a column with this name at the same position, and the source does not.
     in_its_place: Option<String>,
 }
 
@@ -36,12 +37,13 @@ impl Absent {
         Absent { at, dropped, default: ColumnDefault::of(&column), column, former_name, in_its_place }
     }
 
-    /// Whether the target may not come to hold the row's value by altering its table alone.
+    /// Whether the row's value could be lost, because adding the column to the target later would not restore
+    /// it.
     pub(super) fn says_something(&self, values: &[Value<'_>]) -> bool {
         self.former_name.is_some() || !self.default.is(&values[self.at], &self.column)
     }
 
-    /// Why a row that says something waits, and how to go on.
+    /// The failure for a row whose value could be lost, with advice on how to continue.
     pub(super) fn failure(
         &self,
         options: &TargetOptions,
@@ -78,16 +80,16 @@ impl Absent {
     }
 }
 
-/// The column as `ADD COLUMN` takes it, so that the rows that are there get what they got at the source.
+/// The column's definition for `ADD COLUMN`, such that existing rows get the same value as at the source.
 fn definition(column: &Column) -> String {
     let mut text = column.column_type.clone().unwrap_or_else(|| "…".to_owned());
-    // To these MySQL gives a default only as an expression.
+    // MySQL accepts a default for these types only as an expression.
     let is_long = ["text", "blob", "json"].iter().any(|end| text.ends_with(end));
     if !column.nullable {
         text.push_str(" NOT NULL");
     }
     if let Some(default) = column.default.as_deref().filter(|default| *default != "NULL") {
-        // MySQL prints a text without its quotes, as it does what it computes.
+        // MySQL prints string defaults without quotes, just like expressions.
         let is_whole = default.starts_with(['\'', '(']) || default.starts_with("b'");
         let is_now = default.to_ascii_lowercase().starts_with("current_timestamp");
         let quoted = format!(" DEFAULT '{}'", default.replace('\\', r"\\").replace('\'', "''"));

@@ -1,5 +1,7 @@
-//! Statements that go to the server together with the next one: a round trip costs as much as many rows, and a small
-//! batch would make one for each of its steps.
+//! Defers statements, so that they are sent in one round trip with the next statement.
+//!
+//! A round trip costs as much as writing many rows, and a small batch would otherwise need one for each of
+//! its steps.
 
 use weft_core::flavour::Flavour;
 use weft_core::sink::step::Isolation;
@@ -12,24 +14,26 @@ use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::definition::create_table::DefinitionDigest;
 
-/// A replay of this length is read faster by more than it takes to say how.
+/// From this length on, switching the character set saves more time in parsing a `BINLOG` statement than it
+/// costs.
 const LONG_BYTES: usize = 64 << 10;
 const BY_BYTES: &str = "SET character_set_client = latin1";
-/// Of a packet, beside the statement: one for the command, some for the server's own bounds.
+/// The bytes of a packet that the statement cannot use: one for the command, and a margin for the server's
+/// own limits.
 const SLACK_BYTES: usize = 64;
 
-/// What is to be done before the next statement, in its order. The steps that asked for it were answered as if it had
-/// been done: what goes wrong is the next step's outcome. Nothing of it may be left when a transaction is committed.
+/// The statements to run before the next one, in order. The steps that queued them have already reported
+/// success, so a failure becomes the next step's outcome. The queue must be empty when a transaction commits.
 #[derive(Debug, Default)]
 pub(super) struct Ahead {
     waiting: Vec<PendingStatement>,
-    /// The last statement was a replay. It has set the session's clock to the time of an event, which what the session
-    /// writes next (the conflict log, the commit's own time in the binlog) would carry.
+    /// The last statement was a `BINLOG` statement, which set the session's clock to the time of its event.
+    /// Unless the clock is reset, the conflict log and the commit in the binlog would get that time.
     replayed: bool,
-    /// The session takes each byte of a text for a character.
+    /// The session's client character set is currently a single-byte one.
     by_bytes: bool,
     keeps_snapshot: bool,
-    /// The server's `max_allowed_packet`; None: nothing long is ever to wait.
+    /// The server's `max_allowed_packet`, or `None` if no long statement is ever deferred.
     packet_bytes: Option<usize>,
 }
 
@@ -37,32 +41,32 @@ pub(super) struct Ahead {
 struct PendingStatement {
     /// One statement or several.
     sql: String,
-    /// How many.
+    /// The number of statements in `sql`.
     statements: usize,
     doing: &'static str,
     wanted: ExpectedAnswer,
 }
 
-/// What the statements must answer.
+/// The result that deferred statements must have.
 #[derive(Debug, PartialEq, Eq)]
 enum ExpectedAnswer {
     Nothing,
-    /// These definitions, each to the question about its table.
+    /// The queried tables must have these definitions.
     Defined(DefinitionQuestion, Vec<DefinitionDigest>),
-    /// That it found its row: else another owner has raised the epoch, or the server is read-only by now, or unfit for a
-    /// session that `replays`.
+    /// The update of the mark must find its row. Otherwise another owner has raised the epoch, the server has
+    /// become read-only, or its settings have become unsafe for a session that `replays` row events.
     Owned {
         replays: bool,
     },
 }
 
 impl Ahead {
-    /// Of a session whose statements each fit into a packet of this size, but perhaps not together.
+    /// For a session whose statements each fit into a packet of this size, but perhaps not together.
     pub(super) fn within(packet_bytes: usize) -> Ahead {
         Ahead { packet_bytes: Some(packet_bytes), ..Ahead::default() }
     }
 
-    /// The transaction's beginning. READ COMMITTED is the session's own level.
+    /// Defers the start of a transaction. The session's default level is READ COMMITTED.
     pub(super) fn begin(&mut self, isolation: Isolation) {
         const BEGIN: &str = "START TRANSACTION";
         let (sql, statements) = match isolation {
@@ -75,20 +79,23 @@ impl Ahead {
         self.keeps_snapshot = isolation == Isolation::RepeatableRead;
     }
 
-    /// The transaction that was begun here reads all without a lock as it was at its first such read.
+    /// Whether the transaction uses REPEATABLE READ, so that nonlocking reads see the snapshot of the first
+    /// such read.
     pub(super) fn keeps_snapshot(&self) -> bool {
         self.keeps_snapshot
     }
 
-    /// An update that finds its row only while this session's owner may write.
+    /// Defers the update of the mark, which finds its row only while this session's owner may write.
     pub(super) fn mark(&mut self, update: String, replays: bool) {
         self.wait(update, 1, "writing the mark", ExpectedAnswer::Owned { replays });
     }
 
-    /// MariaDB takes changes of FULLTEXT indexes back only to savepoints that follow the transaction's first such change. Else a
-    /// row that is deleted again aborts the server, and one that stays is no longer found; seen on 10.11 and 11.8. An insert
-    /// whose second row is refused counts as that first change, and leaves no row, lock on one or event. Triggers may write such
-    /// tables, so it is always made.
+    /// Defers a savepoint, with a workaround for a bug in MariaDB 10.11 and 11.8.
+    ///
+    /// MariaDB rolls back changes of FULLTEXT indexes only to savepoints that follow the transaction's first
+    /// such change. Otherwise, deleting a row again crashes the server, and a row that stays is no longer
+    /// found. An insert whose second row is rejected counts as that first change, and leaves no row, row lock
+    /// or event. It is always run, because triggers may write to such tables.
     pub(super) fn savepoint(&mut self, name: &str, flavour: Flavour) {
         const GUARD: &str = "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1048 DO 0; \
                              INSERT INTO weft.fulltext_guard (session) VALUES (CONNECTION_ID()), (NULL); END";
@@ -98,7 +105,7 @@ impl Ahead {
         }
     }
 
-    /// Locks tables whose shapes are known, and looks whether they still have them.
+    /// Defers locking these tables and checking that they still have the cached definitions.
     pub(super) fn expect<'a>(
         &mut self,
         question: DefinitionQuestion,
@@ -113,27 +120,29 @@ impl Ahead {
         }
     }
 
-    /// Comes before each replay, which takes so many bytes.
+    /// Must be called before each `BINLOG` statement, with its length.
     pub(super) fn replay(&mut self, bytes: usize) {
-        // What waits is no replay: a transaction that begins again after one that failed.
+        // Other statements are waiting, because a transaction restarts after a failure. They need the normal
+        // settings.
         if !self.waiting.is_empty() {
             self.back_to_usual();
         }
-        // Servers look at every byte of a text in UTF-8 for a character that is longer, and here is none.
+        // In UTF-8, the server checks every byte for a multibyte character, and base64 has none.
         if !std::mem::take(&mut self.replayed) && bytes >= LONG_BYTES {
             self.wait(BY_BYTES.to_owned(), 1, "setting the session's character set", ExpectedAnswer::Nothing);
             self.by_bytes = true;
         }
     }
 
-    /// Comes after each replay, whether it went well or not.
+    /// Must be called after each `BINLOG` statement, whether or not it succeeded.
     pub(super) fn replayed(&mut self) {
-        // Of one that was too long to be sent. It would run behind what sets the session back.
+        // If the statement was too long to be sent, its character set switch is still queued, and would run
+        // after the reset.
         self.waiting.retain(|waiting| waiting.sql != BY_BYTES);
         self.replayed = true;
     }
 
-    /// Has the session first be as it was before the last replay.
+    /// Queues a reset of the session's clock and character set, if a `BINLOG` statement has changed them.
     fn back_to_usual(&mut self) {
         if std::mem::take(&mut self.replayed) {
             let characters = std::mem::take(&mut self.by_bytes).then_some(", character_set_client = utf8mb4");
@@ -150,7 +159,7 @@ impl Ahead {
         self.waiting.push(PendingStatement { sql, statements, doing, wanted });
     }
 
-    /// The transaction is over, with what was still to be done in it.
+    /// Drops the deferred statements of a transaction that has ended.
     pub(super) fn transaction_ended(&mut self) {
         self.waiting.clear();
     }
@@ -159,7 +168,7 @@ impl Ahead {
         self.waiting.is_empty()
     }
 
-    /// Does what waits, and then the statements of `sql`, if any, whose answers it gives.
+    /// Runs the deferred statements, and then those in `sql`, if any. Returns the results of `sql`.
     pub(super) async fn run(
         &mut self,
         conn: &mut Conn,
@@ -179,8 +188,11 @@ impl Ahead {
     }
 }
 
+/// Checks the statement's length, because the server would close the connection on every attempt to send a
+/// longer one.
+///
 /// # Errors
-/// What to set: the server would answer a longer statement by closing the connection, each time again.
+/// Advice on how to raise `max_allowed_packet`.
 pub(super) fn fits_packet(sql: &str, packet_bytes: usize) -> Result<(), String> {
     let needed = sql.len() + SLACK_BYTES;
     if needed <= packet_bytes {
@@ -194,7 +206,7 @@ pub(super) fn fits_packet(sql: &str, packet_bytes: usize) -> Result<(), String> 
     ))
 }
 
-/// All in one packet; gives the answers to `sql`.
+/// Sends all statements in one packet, and returns the results of `sql`.
 async fn send(
     conn: &mut Conn,
     options: &TargetOptions,
@@ -207,7 +219,7 @@ async fn send(
     let mut answers = Vec::new();
     let result = match texts[..] {
         [] => return Ok(Vec::new()),
-        // Not copied: it may be long.
+        // A single statement is not copied, because it may be long.
         [only] => conn.query_all(only, &mut answers).await,
         _ => conn.query_all(&texts.join("; "), &mut answers).await,
     };
@@ -218,7 +230,8 @@ async fn send(
             && let Err(error) = &result
         {
             return Err(match options.failure(error, doing) {
-                // The steps that asked for it will not ask again; only shapes are asked for with each step.
+                // The steps that deferred these statements will not repeat them, so the batch must restart.
+                // Only definition checks are repeated with each step.
                 StepFailure::LockTimedOut if !matches!(wanted, ExpectedAnswer::Defined(..)) => {
                     StepFailure::Deadlock
                 }
@@ -277,8 +290,8 @@ mod tests {
         ahead.waiting.iter().map(|waiting| waiting.sql.as_str()).collect()
     }
 
-    /// A replay met a deadlock, and its transaction was rolled back past what waits here. The next one would have had
-    /// its mark and the names of its tables read byte by byte, at the time of an old event.
+    /// A `BINLOG` statement deadlocked, and its transaction was rolled back. The next transaction must not
+    /// send its mark and table names in the single-byte character set, or with the time of an old event.
     #[test]
     fn a_transaction_that_begins_again_after_a_replay_is_read_as_usual() {
         let mut ahead = Ahead::default();

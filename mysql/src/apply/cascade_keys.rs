@@ -1,4 +1,7 @@
-//! The target's [cascading keys](weft_core::cascade), as the present life of a line knows them.
+//! Reads and caches the target's [cascading foreign keys](weft_core::cascade).
+//!
+//! A direction schedules its changes by these keys, so they stay fixed from one recovery to the next. If they
+//! change, the direction restarts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +27,8 @@ use crate::connect::{SessionRole, connect};
 use crate::heartbeat::log_mark_on;
 use crate::names::name_case;
 
-/// A stopped line recovers every few seconds. Its keys are used again for so many times as long as they took to read.
+/// A stopped direction recovers every few seconds, so the keys are cached for this multiple of the time that
+/// reading them took.
 const KEPT_TIMES: u32 = 50;
 
 /// How long the first recovery waits to hear from the other sites.
@@ -39,7 +43,7 @@ struct KeyScan {
     keys: Vec<CascadeKey>,
     case: NameCase,
     graph: Arc<CascadeGraph>,
-    /// None: the next recovery reads them again.
+    /// `None` makes the next recovery read the keys again.
     kept_until: Option<Instant>,
 }
 
@@ -48,12 +52,12 @@ impl KnownCascades {
         self.0.update(|scan| Arc::clone(&scan.graph))
     }
 
-    /// Has the next recovery read them again.
+    /// Makes the next recovery read the keys again.
     pub(super) fn expire(&self) {
         self.0.update(|scan| scan.kept_until = None);
     }
 
-    /// Reads them for a new life, unless those of the last one are recent enough.
+    /// Reads the keys during a recovery, unless the cached ones are recent enough.
     pub(super) async fn refresh(&self, options: &TargetOptions) -> Result<(), TargetError> {
         if self.0.update(|scan| scan.kept_until).is_none_or(|until| until <= Instant::now()) {
             let (is_first, mut found) = (!self.graph().is_two_way(), scan(options).await?);
@@ -76,7 +80,7 @@ impl KnownCascades {
         Ok(())
     }
 
-    /// Whether the server has other keys by now.
+    /// Whether the server's keys differ from the cached ones.
     pub(super) async fn have_changed(&self, options: &TargetOptions) -> Result<bool, TargetError> {
         let now = scan(options).await?;
         let have_changed = self
@@ -88,7 +92,8 @@ impl KnownCascades {
         Ok(have_changed)
     }
 
-    /// Ends the life if the table has other keys than those by which its changes were scheduled.
+    /// Fails, so that the direction restarts, if the table's keys differ from those by which its changes were
+    /// scheduled.
     pub(super) fn require_same(&self, options: &TargetOptions, shape: &Shape) -> Result<(), StepFailure> {
         let (Some(tables), name) = (&options.cascades_in, &shape.table.name) else { return Ok(()) };
         let (digest, case) =
@@ -107,7 +112,8 @@ impl KnownCascades {
         options.cascades_in.as_ref().is_some_and(|tables| case.filter(tables.clone()).chooses(table))
     }
 
-    /// A removal that was left out or repeated casts doubt on the descendants of its table too.
+    /// Adds the descendant tables to a doubt about skipped or repeated changes, because those may have been
+    /// cascading deletes.
     pub(super) fn widen(&self, doubt: &Doubt) -> Doubt {
         let graph = self.graph();
         let is_of_removals = matches!(
@@ -146,9 +152,9 @@ async fn scan(options: &TargetOptions) -> Result<KeyScan, TargetError> {
     .await
 }
 
-/// Readies a two-way target for corrections. False: they must wait.
+/// Prepares a two-way target for corrections. Returns false if they cannot begin yet.
 async fn prepare(conn: &mut Conn, options: &TargetOptions, graph: &CascadeGraph) -> Result<bool, Error> {
-    // The earlier release refused these, so no channel of it is stopped.
+    // The previous release refused unlogged cascades, so starting at once cannot stop one of its channels.
     let are_needed = graph.has_actions() && !cascades::are_logged(conn).await?;
     let may_begin = are_needed || options.upgrade.all_read_notes();
     let has_begun = orphan_log::is_kept(conn).await?;
@@ -165,7 +171,8 @@ async fn prepare(conn: &mut Conn, options: &TargetOptions, graph: &CascadeGraph)
             begun => begun?,
         }
     }
-    // Corrections need room between the versions of applications. Whoever settles orphans renews it.
+    // Corrections need unused versions between those of applications. The job that resolves orphans renews
+    // this mark.
     log_mark_on(conn, room_mark(InstanceId::of(&options.target)).encode()).await?;
     Ok(true)
 }

@@ -1,7 +1,8 @@
-//! Where a transaction asks `information_schema` about a table that it has locked.
+//! Chooses the session on which a transaction reads `information_schema` for a table that it has locked.
 //!
-//! MySQL answers from the transaction's snapshot, while locks and `SHOW CREATE TABLE` are about the present. At REPEATABLE READ
-//! it would so give the old columns of a table that was altered since the first question, and a replay would go by their order.
+//! MySQL serves `information_schema` from the transaction's snapshot, while locks and `SHOW CREATE TABLE`
+//! reflect the present. At REPEATABLE READ it could return the old columns of an altered table, and row
+//! events would be applied in that column order. A second session avoids this.
 
 use weft_actors::ports::TargetError;
 use weft_core::flavour::Flavour;
@@ -37,7 +38,8 @@ impl<'a> Dictionary<'a> {
 
     async fn open(&mut self) -> Result<Conn, StepFailure> {
         let options = self.options;
-        // As a lost session it would be opened anew, fail here again, and show no reason. If it is lost too, the rollback tells.
+        // If this were reported as a lost session, the session would be reopened, fail here again, and show
+        // no reason. If the main session is lost too, its rollback reports that.
         let refused = |error| StepFailure::refused(TargetError::from(error).reason());
         let mut conn = connect(&options.endpoint, SessionRole::Apply).await.map_err(refused)?;
         let failed = |error| options.failure(&error, "reading the server id");

@@ -43,7 +43,7 @@ pub(super) async fn record(
     watched(options, conn, |mut conn| async move {
         let failed = |error| TargetError::from(options.failure(&error, "recording skipped rows"));
         recover::refuse_read_only(&mut conn, options).await?;
-        // A line that restarts meets the same rows again.
+        // A queue that restarts skips the same rows again, and they must not be recorded twice.
         let select = "SELECT scn FROM weft.conflict WHERE channel = ? AND source = ? AND verdict = ? AND scn BETWEEN ? AND ?";
         let range = (&options.channel, &options.source, DISCARDED, first, last);
         let known: Vec<String> = conn.exec(select, range).await.map_err(failed)?;

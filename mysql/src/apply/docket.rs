@@ -1,8 +1,8 @@
-//! The docket of an instance that decides conflicts: the open ones in `weft.conflict`, the row that
-//! they are about, and the transaction that writes the other row and closes them.
+//! Gives the conflict resolver access to the deciding instance: its pending conflicts in `weft.conflict`, the
+//! rows that they concern, and the transaction that resolves them.
 //!
-//! That transaction bears no mark. What it writes is a local change of the instance, as if an
-//! application had made it: the replicator stamps it above everything known of its key.
+//! That transaction has no mark. Its write is an ordinary local change, as if an application had made it, so
+//! capture gives it a version above all known versions of the key.
 
 mod held;
 pub mod log;
@@ -36,14 +36,14 @@ use crate::dialect::{Dialect, TAKES_WRITES};
 use crate::identify::no_binlog;
 use crate::servers::{Primary, Servers};
 
-/// Records of one key that a hearing looks at.
+/// The maximum number of one key's conflict records that the resolver examines at a time.
 const ENTRIES_MAX: usize = 200;
-/// Sessions kept for the next hearings.
+/// The maximum number of idle sessions that are kept for reuse.
 const IDLE_MAX: usize = 4;
 
-/// The docket of an instance.
+/// The pending conflicts of an instance.
 pub struct ServerDocket {
-    /// Full name.
+    /// The instance's full name.
     instance: String,
     /// Shared with the capture, which finds the primary among them.
     servers: Arc<Servers>,
@@ -52,16 +52,16 @@ pub struct ServerDocket {
     idle: Idle,
 }
 
-/// A session, and the server that it is at.
+/// A pooled session, and the server to which it is connected.
 struct Seat {
     primary: Primary,
     conn: Conn,
-    /// `max_allowed_packet` as it was when the session began, which keeps that.
+    /// The session's `max_allowed_packet`, which is fixed when it connects.
     packet_bytes: usize,
 }
 
 impl Seat {
-    /// Whether it answers, and reads and writes as long a row as a session that began now.
+    /// Whether the session is alive, and has the same packet limit as a new one would.
     async fn is_current(&mut self) -> bool {
         let now = self.conn.query_first("SELECT @@global.max_allowed_packet").await;
         now.is_ok_and(|now| now == Some(self.packet_bytes))
@@ -71,7 +71,7 @@ impl Seat {
 type Idle = Arc<Mutex<Vec<Seat>>>;
 
 impl ServerDocket {
-    /// Of the instance with this full name.
+    /// `instance` is the full name.
     pub fn new(servers: Arc<Servers>, instance: &str) -> ServerDocket {
         ServerDocket {
             instance: instance.to_owned(),
@@ -82,20 +82,21 @@ impl ServerDocket {
         }
     }
 
-    /// For one that writes rows: the instance's history tells whether their columns are still those of their names.
+    /// Adds the schema history, which is needed to write rows. It shows whether a stored column name still
+    /// means the same column.
     #[must_use]
     pub fn with_history(self, history: TargetHistory) -> ServerDocket {
         ServerDocket { history, ..self }
     }
 
-    /// The primary as it was found last.
+    /// Options for the primary that was last found.
     fn options(&self) -> Result<Arc<TargetOptions>, TargetError> {
         let endpoint = known(&self.servers, &self.instance)?.endpoint;
         let history = self.history.clone();
         Ok(Arc::new(TargetOptions { history, ..TargetOptions::new(endpoint, &self.instance, "", "") }))
     }
 
-    /// A session there. Those at another server than the primary are dropped.
+    /// Returns a session to the primary. Idle sessions to other servers are dropped.
     async fn session(&self, options: &TargetOptions) -> Result<Seat, TargetError> {
         let primary = known(&self.servers, &self.instance)?;
         if primary.endpoint != options.endpoint {
@@ -113,7 +114,8 @@ impl ServerDocket {
         let question = "SELECT @@global.server_id, @@session.max_allowed_packet";
         let (server_id, packet_bytes): (u32, usize) =
             conn.query_first(question).await.map_err(failed)?.unwrap_or_default();
-        // The address may lead elsewhere since it was asked. An only server may not have been asked yet.
+        // The address may lead to another server by now. The expected id is 0 if an only server has not been
+        // identified yet.
         if ![0, server_id].contains(&primary.server_id) {
             return Err(moved(options));
         }
@@ -130,7 +132,8 @@ impl ServerDocket {
         cases_max: usize,
     ) -> Result<Vec<OpenCase>, TargetError> {
         let mut seat = self.session(options).await?;
-        // MariaDB copies every column that stands beside a window function: the rows' images must not.
+        // MariaDB copies every column that is selected beside a window function, so the row images are left
+        // out.
         let rows: Vec<CaseRow> = seat
             .conn
             .exec(
@@ -164,7 +167,7 @@ impl ServerDocket {
     async fn read_backlog(&self, options: &TargetOptions) -> Result<Backlog, TargetError> {
         let mut seat = self.session(options).await?;
         let open = Ruling::Open.as_str();
-        // Both from the index on the ruling, however many are open.
+        // Both subqueries use the index on `ruling`, however many conflicts are open.
         let found: Option<(u64, Option<i64>)> = seat
             .conn
             .exec_first(
@@ -181,8 +184,12 @@ impl ServerDocket {
         Ok(Backlog { open, oldest_age })
     }
 
-    /// REPEATABLE READ: its gap lock holds the place of a row that is not there. Nothing may be read without a lock until the row is
-    /// held, not even a [dictionary](super::dictionary): the snapshot would lack the records of a transaction that it has waited for.
+    /// Starts a transaction and locks the row. It uses REPEATABLE READ, so that a gap lock protects a missing
+    /// row.
+    ///
+    /// There must be no nonlocking read before the row is locked, not even of the [data
+    /// dictionary](super::dictionary). Such a read would fix the snapshot, which would then lack the records
+    /// of a transaction that the lock waited for.
     async fn begin(&self, options: &Arc<TargetOptions>, case: &OpenCase) -> Result<HeldRow, TargetError> {
         let mut seat = self.session(options).await?;
         options.refuse_partial_rows(&mut seat.conn).await?;
@@ -229,10 +236,10 @@ fn case_of(
     Ok(OpenCase { key, channel, table: TableName::new(schema, table), row_key })
 }
 
-/// Of each value of a row that is too long to be read.
+/// How many characters of each value are read if the whole row is too long.
 const BEGINNING_CHARS: usize = 256;
 
-/// Reads the row, by a statement that locks it or by one that does not.
+/// Reads the row. `select` decides whether it is locked.
 async fn find(
     options: &TargetOptions,
     conn: &mut Conn,
@@ -248,7 +255,8 @@ async fn find(
         StepFailure::does_not_fit(StopCode::ColumnMissing.because(text))
     })?;
     let values: Vec<String> = case.row_key.iter().map(|(_, literal)| literal.clone()).collect();
-    // One that no packet holds is none of those on record, and its beginning shows as much.
+    // A row that is too long for a packet cannot equal a recorded row, and the beginnings of its values
+    // suffice to show that.
     let row =
         format!("IFNULL({},{})", json::expression(&shape), json::beginnings(&shape.table, BEGINNING_CHARS));
     let statement = select(conn.dialect(), &row, &case.table, &key, std::slice::from_ref(&values));
@@ -300,7 +308,7 @@ impl Docket for ServerDocket {
     }
 }
 
-/// Without an answer in time the session is dropped, and with it the transaction.
+/// Runs `work` with a timeout. On timeout the session is dropped, which rolls back its transaction.
 async fn limited<T>(
     options: &TargetOptions,
     work: impl Future<Output = Result<T, TargetError>>,
@@ -316,7 +324,7 @@ fn failed(options: &TargetOptions, error: &mysql_async::Error) -> TargetError {
     options.failure(error, "reading the open conflicts").into()
 }
 
-/// The primary is another server than when the work began.
+/// The error for a primary that has changed since the work began.
 fn moved(options: &TargetOptions) -> TargetError {
     TargetError::Unreachable(format!("{} is no longer the primary", options.place()))
 }
@@ -335,7 +343,8 @@ async fn position(options: &TargetOptions, conn: &mut Conn) -> Result<LogPositio
     position.ok_or_else(|| TargetError::Refused(no_binlog(&options.place())))
 }
 
-/// All records of a key are read for as long as one of them is open.
+/// The error for an unreadable record. The advice closes all conflicts of the key, because all of its records
+/// are read while one is open.
 fn unreadable(options: &TargetOptions, key_hash: &str, what: &str) -> TargetError {
     TargetError::Refused(StopCode::WeftSchema.because(format!(
         "{what} in weft.conflict at {} cannot be read. Run this on that server: UPDATE weft.conflict SET \

@@ -1,11 +1,12 @@
-//! What the server's errors mean for a batch.
+//! Classifies the target's errors by how the applier must react: handle a conflict, retry, reconnect or stop.
 //!
-//! Codes: <https://mariadb.com/kb/en/mariadb-error-code-reference/> and
-//! <https://dev.mysql.com/doc/mysql-errors/9.7/en/server-error-reference.html>; where the flavours use
-//! one number for two things, the other's cannot come from what is done here. What a failing `BINLOG`
-//! statement answers was seen on MariaDB 10.11 and MySQL 9.7: 1062 for a duplicate key, 1032 for a
-//! missing row, 1146 for a missing table, 1347 for a view, and 1105 ("Unknown error") or 1677 for a
-//! column whose type cannot be converted.
+//! The codes are from <https://mariadb.com/kb/en/mariadb-error-code-reference/> and
+//! <https://dev.mysql.com/doc/mysql-errors/9.7/en/server-error-reference.html>. Where the flavours use one
+//! number for different errors, only one of those can result from the applier's statements.
+//!
+//! On MariaDB 10.11 and MySQL 9.7, a `BINLOG` statement fails with 1062 for a duplicate key, 1032 for a
+//! missing row, 1146 for a missing table, 1347 for a view, and 1105 ("Unknown error") or 1677 for a column
+//! whose type cannot be converted.
 
 use std::fmt::Display;
 
@@ -27,7 +28,7 @@ pub(super) enum StepFailure {
     /// Run the batch again: the transaction is gone.
     #[error("deadlock")]
     Deadlock,
-    /// The statement is undone, and the transaction is not.
+    /// Only the statement was rolled back, and the transaction is still open.
     #[error("lock wait timeout")]
     LockTimedOut,
     /// A table was altered since its shape was read: run the batch again.
@@ -37,7 +38,8 @@ pub(super) enum StepFailure {
     Fenced,
     #[error("{0}")]
     Lost(String),
-    /// A row breaks a CHECK; with the keys of those that do, if they are merged ones.
+    /// A row violates a CHECK constraint. `merged` has the keys of the violating rows that resulted from a
+    /// merge.
     #[error("{reason}")]
     BreaksCheck { merged: Vec<KeyHash>, reason: Reason },
     #[error("{reason}")]
@@ -66,8 +68,8 @@ impl StepFailure {
         }
     }
 
-    /// A generated column that does not hold what a merged row gives it is as good as a CHECK. Servers quote its name in
-    /// every language.
+    /// Treats a generated column that cannot hold its value for a merged row like a violated CHECK. Servers
+    /// quote the column's name in every message language.
     pub(super) fn of_merged_row(self, table: &TableVersion) -> StepFailure {
         let names_generated = |reason: &str| {
             table
@@ -99,7 +101,7 @@ impl StepFailure {
     }
 }
 
-/// Says what an error means; `place` is the target's name and `doing` what was tried, for the text.
+/// Classifies an error. `place` names the target and `doing` describes the operation, for the message.
 pub(super) fn classify(error: &mysql_async::Error, place: &str, doing: &str) -> StepFailure {
     let failed = |cause: &dyn Display| format!("{doing} failed at {place}: {cause}");
     let server = match error {
@@ -108,7 +110,8 @@ pub(super) fn classify(error: &mysql_async::Error, place: &str, doing: &str) -> 
             let reason = StopCode::ServerLimit.because(failed(&"a row is too large"));
             return StepFailure::refused(reason.and("Raise max_allowed_packet on that server"));
         }
-        // An answer that was not expected: the session is as good as before, and another would answer the same.
+        // After an unexpected result the session is still usable, and a new session would get the same
+        // result.
         mysql_async::Error::Other(unexpected) => {
             return StepFailure::refused(StopCode::ServerError.because(failed(unexpected)));
         }
@@ -129,7 +132,8 @@ pub(super) fn classify(error: &mysql_async::Error, place: &str, doing: &str) -> 
             let (code, remedy) = remedy(number, &message);
             let reason = code.because(what).and(remedy);
             match (number, code) {
-                // With 1690 no value but an expression is out of range, as `stock - reserved` of unsigned numbers.
+                // 1690 means that an expression is out of range, such as `stock - reserved` with unsigned
+                // columns.
                 (1690 | 3819 | 4025, _) => StepFailure::BreaksCheck { merged: Vec::new(), reason },
                 (
                     _,
@@ -161,7 +165,8 @@ fn remedy(number: u16, message: &str) -> (StopCode, &'static str) {
         1153 => (StopCode::ServerLimit, "Raise max_allowed_packet on that server"),
         1197 => (StopCode::ServerLimit, "Raise max_binlog_cache_size on that server"),
         1461 => (StopCode::ServerLimit, "Raise max_prepared_stmt_count on that server"),
-        // Tables that somebody created by hand would say that the channel never ran.
+        // The advice is a restart, because tables that were created by hand would look as if the channel had
+        // never run.
         1049 | 1146 if message.contains("'weft.") || message.contains("'weft'") => (
             StopCode::WeftSchema,
             "Weft's own tables are missing. Restart the node that runs this direction, which creates them",
@@ -183,7 +188,7 @@ fn remedy(number: u16, message: &str) -> (StopCode, &'static str) {
         ),
         3819 | 4025 => (StopCode::RowRejected, "Drop that constraint on that server"),
         1526 => (StopCode::RowRejected, "Add a partition for the value on that server"),
-        // What SIGNAL says.
+        // A trigger raised an error with SIGNAL.
         1644 => {
             (StopCode::RowRejected, "A trigger on that server rejects the row. Change or drop the trigger")
         }

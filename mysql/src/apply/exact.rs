@@ -34,7 +34,7 @@ pub(super) fn expression(shape: &Shape) -> String {
     expression_of(shape.table.columns.iter().filter(|column| !column.generated))
 }
 
-/// The same of some columns.
+/// Like [`expression`], for only these columns.
 pub(super) fn expression_of<'a>(columns: impl Iterator<Item = &'a Column>) -> String {
     object_of(columns, literal_of)
 }
@@ -46,7 +46,7 @@ fn literal_of(column: &Column) -> String {
     let is = |names: &[&str]| names.iter().any(|name| kind.starts_with(name));
     let hexadecimal = |introducer: &str, value: &str| format!("CONCAT('{introducer}X''',HEX({value}),'''')");
     if is(&["enum", "set"]) || is_bit(column) {
-        // To MySQL `+0` is a double, too short for a SET of 64.
+        // On MySQL, `+0` gives a double, which is too imprecise for a SET with 64 members.
         let number = format!("CAST(CAST({name} AS UNSIGNED) AS CHAR)");
         return if is(&["enum"]) { format!("IF({number}='0','{ERROR_VALUE}',{number})") } else { number };
     }
@@ -60,7 +60,7 @@ fn literal_of(column: &Column) -> String {
         // A FLOAT prints fewer digits than it has; as a double it prints them all. A DOUBLE would lose some so: MySQL prints 22
         // characters of an expression.
         let digits = format!("CAST({name}{} AS CHAR)", if is(&["float"]) { "*1e0" } else { "" });
-        // An integer has no sign of zero.
+        // The integer literal `-0` would lose the sign.
         return format!("IF({digits}='-0','-0e0',{digits})");
     }
     if is(&["tinyint", "smallint", "mediumint", "int", "bigint", "decimal", "year"]) {
@@ -89,12 +89,12 @@ pub(super) fn read_kept(text: &str) -> serde_json::Result<(Literals, Option<Kept
     }
 }
 
-/// A decoded row of the source's table, as the conflict log keeps it: each value as it would have been written to the
-/// target's column. One that cannot be is kept for a column like the source's, which the target may get yet.
-/// `columns` are the target's.
+/// Encodes a decoded source row for the conflict log, with each value as it would have been written to the
+/// target's column. A value that does not fit is stored for a column like the source's, which the target may
+/// still get. `columns` are the target's.
 ///
 /// # Errors
-/// A value that has no literal.
+/// A value has no literal.
 pub(super) fn kept_of_values(
     source: &TableVersion,
     values: &[Value<'_>],

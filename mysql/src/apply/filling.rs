@@ -1,4 +1,5 @@
-//! The values of columns that were added here, for rows that were written before the source had them.
+//! Works out the value for a column that was already added at the target, when an incoming row was written
+//! before the source had that column.
 
 use weft_core::binlog::settings::SessionSettings;
 use weft_core::catalog::Column;
@@ -7,8 +8,10 @@ use weft_core::ddl::filling::{Filling, zero};
 
 use super::sql::text_literal;
 
-/// What the statement that added the column gave to the rows that were there, as SQL; None: that is not known.
-/// `settings` are the statement's. Its time counts only where it `is_replicated`: run by hand, it has another at each site.
+/// Returns, as SQL, the value that existing rows got when the column was added, or `None` if that is unknown.
+///
+/// `settings` are those of the `ALTER` statement. Its time is used only if it `is_replicated`, because a
+/// statement that is run by hand has a different time at each site.
 pub(super) fn literal(
     column: &Column,
     filling: Filling,
@@ -17,7 +20,7 @@ pub(super) fn literal(
 ) -> Option<String> {
     let kind = SqlType::read(column.column_type.as_deref().unwrap_or_default());
     let default = column.default.as_deref().unwrap_or_default().to_ascii_lowercase();
-    // A server may give a TIMESTAMP this default unasked, and MariaDB as many digits as the column has.
+    // A server may give a TIMESTAMP this default implicitly, and MariaDB gives it the column's precision.
     let now = default
         .strip_prefix("current_timestamp")
         .map(|digits| digits.trim_matches(['(', ')']).parse().unwrap_or(0));
@@ -37,7 +40,8 @@ pub(super) fn literal(
     })
 }
 
-/// A literal of the statement's session, for one of Weft's; None: it would mean something else there.
+/// Translates a literal from the statement's session to Weft's. Returns `None` if its meaning cannot be
+/// preserved.
 fn as_meant(
     literal: String,
     type_name: &str,

@@ -1,4 +1,5 @@
-//! What the target's own schema history says of columns that only one side has, and of tools at work on a table.
+//! Looks up facts in the target's own schema history: which columns were added, dropped or renamed, and
+//! whether pt-online-schema-change is working on a table.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,16 +22,17 @@ use weft_core::time::Micros;
 
 use super::filling;
 
-/// The target's event buffer; None: nobody captures the target.
+/// The schema history in the target's event buffer. It is empty if the target is not captured.
 #[derive(Clone, Default)]
 pub struct TargetHistory(Option<Arc<dyn EventBuffer>>, Arc<Mutex<WorkedOut>>);
 
-/// Asked for every batch, so it is worked out only when the history has grown.
+/// Facts derived from the history. Every batch needs them, so they are recomputed only when the history has
+/// grown.
 #[derive(Default)]
 struct WorkedOut {
-    /// The newest entry of the history then.
+    /// The newest history entry that these facts include.
     by: Option<Arc<CatalogEntry>>,
-    /// In lower case.
+    /// The tables that have triggers of pt-online-schema-change, in lower case.
     triggered: Vec<TableName>,
     lineages: Lineages,
 }
@@ -53,7 +55,7 @@ impl TargetHistory {
     fn worked_out(&self) -> Option<MutexGuard<'_, WorkedOut>> {
         let buffer = self.0.as_deref()?;
         let mut known = self.1.lock().unwrap_or_else(PoisonError::into_inner);
-        // A node may have taken another one's history in place of its own.
+        // The node may have replaced its history with another node's.
         let is_there =
             |by: &Arc<CatalogEntry>| buffer.catalog_entry(by.id).is_some_and(|entry| Arc::ptr_eq(&entry, by));
         if !known.by.as_ref().is_some_and(is_there) {
@@ -87,21 +89,23 @@ impl TargetHistory {
         self.0.as_deref().map_or(Micros::ZERO, |buffer| name_lingers_until(buffer, scn))
     }
 
-    /// What a statement gave to the rows that were there when it added the column, as SQL; None: that is not known.
+    /// Returns, as SQL, the value that existing rows got when the column was added, or `None` if that is
+    /// unknown.
     pub(super) fn filling(&self, table: &TableName, column: &Column, is_replicated: bool) -> Option<String> {
         let buffer = self.0.as_deref()?;
         let (scn, filling) = self.lineage(table).filling(&column.name)?;
         filling::literal(column, filling, is_replicated, || settings_at(buffer, scn))
     }
 
-    /// The same, to be compared with.
+    /// Like [`Self::filling`], in a form that values can be compared with.
     pub(super) fn default_as_added(&self, table: &TableName, column: &Column) -> ColumnDefault {
         let catalog = self.0.as_deref().map(EventBuffer::catalog).unwrap_or_default();
         let filling = self.lineage(table).filling(&column.name).map(|(_, filling)| filling);
         ColumnDefault::of(&Column { default: default_as_added(&catalog, filling, column), ..column.clone() })
     }
 
-    /// Whether a column that a row from this time has was dropped here. One of its name that comes much later may be a new one.
+    /// Whether the target has dropped a column of a row that was written at this time. In a much later row, a
+    /// column with that name may be a new one.
     pub(super) fn has_dropped(&self, table: &TableName, column: &str, written: Micros) -> bool {
         let Some((buffer, dropped)) = self.0.as_deref().zip(self.lineage(table).dropped(column)) else {
             return false;
@@ -111,7 +115,7 @@ impl TargetHistory {
     }
 }
 
-/// Of the statement with this SCN; None: the buffer does not hold it any more.
+/// Returns the session settings of the statement with this SCN, or `None` if the buffer no longer has it.
 fn settings_at(buffer: &dyn EventBuffer, scn: Scn) -> Option<SessionSettings> {
     let before = Scn { log_pos: scn.log_pos.checked_sub(1)?, ..scn };
     let statement = frame::decode(&buffer.reader(before).ok()?.next().ok()??).ok()?;

@@ -1,4 +1,5 @@
-//! A target that holds tables and runs statements.
+//! Implements the `HoldingTarget` port, with which a direction holds tables and runs DDL. Its methods
+//! delegate to the sibling modules.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,7 +32,7 @@ impl HoldingTarget for ServerTarget {
 
     fn regroup(&self, regroup: Regroup) -> BoxFuture<'_, Result<(), TargetError>> {
         async move {
-            // A side line may have run statements.
+            // A held-table queue may have run DDL.
             self.cascades.expire();
             if let Some(epoch) = lines::regroup(&*self.at_primary().await?, regroup).await? {
                 self.raised.store(epoch.0, Ordering::Relaxed);

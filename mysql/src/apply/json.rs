@@ -1,5 +1,5 @@
-//! Rows as JSON objects, for the conflict log: the same texts whether the server prints the row or
-//! an image is decoded here.
+//! Encodes rows as JSON objects for the conflict log. The text is the same whether the server prints a stored
+//! row or Weft decodes a row image.
 
 use weft_core::binlog::value::Value;
 use weft_core::catalog::{Column, TableVersion};
@@ -13,7 +13,7 @@ use weft_core::verify::from_hex;
 use super::shape::Shape;
 use super::sql::{bytes_literal, text_literal};
 
-/// Of a row that is longer as JSON, the conflict log gets the beginning of each value.
+/// If a row's JSON is longer than this, the conflict log gets only the beginning of each value.
 const JSON_BYTES_MAX: usize = 64 << 10;
 /// Collation id of binary strings.
 pub(super) const BINARY: u16 = 63;
@@ -29,7 +29,7 @@ pub(super) fn of_columns<'a>(columns: impl Iterator<Item = &'a Column>) -> Strin
     object_of(columns, |column| printed(column, &name_of(column)))
 }
 
-/// A value of such an object as SQL. None: it is no value of this column.
+/// Converts a value of such an object to SQL. Returns `None` if it is not valid for this column.
 pub(super) fn literal_of(column: &Column, text: &str) -> Option<String> {
     if column.collation == BINARY {
         Some(bytes_literal(&from_hex(text.strip_prefix("0x")?)?))
@@ -38,7 +38,7 @@ pub(super) fn literal_of(column: &Column, text: &str) -> Option<String> {
     } else if column.column_type.as_deref().is_some_and(is_exact_number)
         && text.bytes().all(|byte| byte.is_ascii_digit() || b"-.".contains(&byte))
     {
-        // A text would be compared with it as a floating-point number.
+        // A quoted value would be compared as a floating-point number.
         Some(text.to_owned())
     } else {
         Some(text_literal(text))
@@ -50,7 +50,7 @@ pub(super) fn bounded(shape: &Shape) -> String {
     bounded_of(&shape.table)
 }
 
-/// The same for a table of which no shape is at hand.
+/// Like [`bounded`], for a table whose shape is not available.
 pub(super) fn bounded_of(table: &TableVersion) -> String {
     let whole = of_columns(shown(table));
     let short = beginnings(table, JSON_BYTES_MAX / 4 / shown(table).count());
@@ -66,8 +66,9 @@ pub(super) fn beginnings(table: &TableVersion, characters: usize) -> String {
     })
 }
 
-/// A JSON object of these columns of table `t`; NULL where it is longer than `max_allowed_packet`. For one value that is, a
-/// server gives NULL and no error: whoever wrote the row again would lose it.
+/// An expression for a JSON object of these columns of table `t`. It is NULL if the object or any value
+/// exceeds `max_allowed_packet`. The server would silently turn such a value into NULL, and restoring the row
+/// would then lose it.
 pub(super) fn object_of<'a>(
     columns: impl Iterator<Item = &'a Column>,
     value_of: impl Fn(&Column) -> String,
@@ -101,7 +102,7 @@ fn printed(column: &Column, value: &str) -> String {
     }
 }
 
-/// Others have 64 KiB at most. So have vectors, which MySQL does not cut.
+/// Whether the column's values can exceed 64 KiB. Vectors cannot, and MySQL does not truncate them.
 fn may_be_long(column: &Column) -> bool {
     const KINDS: [&str; 5] = ["mediumblob", "longblob", "mediumtext", "longtext", "json"];
     let kind = column.column_type.as_deref().unwrap_or_default();
@@ -112,7 +113,7 @@ pub(super) fn is_bit(column: &Column) -> bool {
     column.column_type.as_deref().is_some_and(|kind| kind.starts_with("bit"))
 }
 
-/// Shapes and vectors: the server casts them to no text.
+/// Whether the column has a spatial or vector type, which the server cannot cast to text.
 pub(super) fn has_no_text(column: &Column) -> bool {
     const KINDS: [&str; 5] = ["geom", "point", "linestring", "polygon", "vector"];
     column.column_type.as_deref().is_some_and(|kind| KINDS.iter().any(|name| kind.contains(name)))
@@ -125,7 +126,8 @@ pub(super) fn key_in(table: &TableVersion, row: &str) -> Option<String> {
     Some(serde_json::Value::Object(key.collect::<Option<_>>()?).to_string())
 }
 
-/// A JSON object, as SQL, of those values of a decoded row that the target's columns have in another zone; None: there are none.
+/// An expression for a JSON object of those row values that the target's columns store in another time zone.
+/// Returns `None` if there are none.
 pub(super) fn moments(source: &TableVersion, values: &[Value<'_>], target: &TableVersion) -> Option<String> {
     let field = |(column, value): (&Column, &Value<'_>)| {
         let fit = ColumnFit::new(column, &target.columns[target.column(&column.name)?]);
@@ -152,7 +154,7 @@ pub(super) fn object(table: &TableVersion, values: &[Value<'_>], mut moments: Ro
     serde_json::Value::Object(fields).to_string()
 }
 
-/// The primary key of a decoded row, likewise.
+/// The primary key of a decoded row, as a JSON object.
 pub(super) fn key(table: &TableVersion, values: &[Value<'_>]) -> String {
     let of_key =
         table.primary_key.iter().map(|at| (&table.columns[usize::from(*at)], &values[usize::from(*at)]));

@@ -1,7 +1,7 @@
-//! Writes rows that hold an ENUM's [error value](ERROR_VALUE), which a strict server takes from no statement.
+//! Writes rows that contain an ENUM's [error value](ERROR_VALUE), which strict SQL mode always rejects.
 //!
-//! Such a statement alone is not strict. The server then warns where it would have refused, once of each error value: any
-//! warning beyond those is of a value that it has bent.
+//! Only that one statement runs in non-strict mode. The server then raises one warning for each error value.
+//! Any further warning means that it altered another value, and is treated as an error.
 
 use mysql_async::{Error, ServerError};
 use weft_core::sink::literal::ERROR_VALUE;
@@ -9,9 +9,9 @@ use weft_core::sink::literal::ERROR_VALUE;
 use crate::ask::Ask;
 use crate::conn::Conn;
 
-/// What servers say of an error value, among others.
+/// The warning for an error value, and also for other truncated values.
 const DATA_TRUNCATED: u16 = 1265;
-/// MySQL warns so of a character set that it means to give up.
+/// MySQL raises this warning for a deprecated character set.
 const DEPRECATED: u16 = 1287;
 
 /// Its level, code and message.
@@ -22,10 +22,11 @@ pub(super) fn is_needed(sql: &str) -> bool {
     sql.contains(ERROR_VALUE)
 }
 
-/// Runs a [lenient](crate::dialect::Dialect::lenient) statement that writes one row, and says how many rows it found or changed.
+/// Runs a [non-strict](crate::dialect::Dialect::lenient) statement that writes one row. Returns how many rows
+/// it found or changed.
 ///
 /// # Errors
-/// As from a strict server, but that the row may be written: the caller takes it back.
+/// The same as in strict mode, except that the row may have been written. The caller must roll it back.
 pub(super) async fn write(conn: &mut Conn, statement: &str) -> Result<u64, Error> {
     conn.query_drop(statement).await?;
     let (found, warned) = (conn.affected_rows(), usize::from(conn.get_warnings()));
@@ -37,7 +38,8 @@ pub(super) async fn write(conn: &mut Conn, statement: &str) -> Result<u64, Error
         .map_or(Ok(found), |it| Err(Error::Server(it)))
 }
 
-/// None: a strict server lets the others pass too. It shows only so many of all that it has `warned` of.
+/// Returns the error that strict mode would have raised for the other values, if any. `shown` may be fewer
+/// than the `warned` total.
 fn refusal(shown: Vec<Warning>, warned: usize, expected: usize) -> Option<ServerError> {
     let is_harmless = |(level, code, _): &Warning| level == "Note" || *code == DEPRECATED;
     let (harmless, warnings): (Vec<Warning>, Vec<Warning>) = shown.into_iter().partition(is_harmless);
@@ -46,7 +48,8 @@ fn refusal(shown: Vec<Warning>, warned: usize, expected: usize) -> Option<Server
     }
     let (code, message) = match warnings.iter().find(|(_, code, _)| *code != DATA_TRUNCATED) {
         Some((_, code, message)) => (*code, message.clone()),
-        // Only their texts tell them apart, in whichever language.
+        // Only their messages distinguish these warnings, and those may be in any language, so all are
+        // quoted.
         None => {
             let all = Vec::from_iter(warnings.iter().map(|(.., message)| message.as_str())).join(", ");
             (

@@ -1,4 +1,4 @@
-//! Stores the held-table queues (side lines) of the directions into an instance, in `weft.line`. That table is created
+//! Stores the held-table queues of the directions into an instance, in `weft.line`. That table is created
 //! with the first queue.
 //!
 //! While a direction has any queue, `weft.mark` also has the row [`LINES_GUARD`] for it.
@@ -24,7 +24,8 @@ fn failed(options: &TargetOptions) -> impl Fn(mysql_async::Error) -> TargetError
     move |error| options.failure(&error, "holding tables").into()
 }
 
-/// See [`weft_actors::ports::holding::HoldingTarget::regroup`]; gives the epoch of the main line's marks, if it is new.
+/// See [`weft_actors::ports::holding::HoldingTarget::regroup`]. Returns the epoch of the main queue's marks,
+/// if it has changed.
 pub(super) async fn regroup(options: &TargetOptions, regroup: Regroup) -> Result<Option<Epoch>, TargetError> {
     let conn = options.connect_marking().await?;
     watched(options, conn, |mut conn| async move {
@@ -43,7 +44,7 @@ pub(super) async fn regroup(options: &TargetOptions, regroup: Regroup) -> Result
     .await
 }
 
-/// Ends the line's sessions, unless they are another owner's.
+/// Ends the queue's sessions, unless they belong to another owner.
 async fn shut_out(
     conn: &mut Conn,
     options: &TargetOptions,

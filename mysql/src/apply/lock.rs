@@ -1,8 +1,8 @@
-//! Owner locks: each session holds a user lock of the server while it lives, so that the next owner
-//! can find it, kill it, and know when it is wholly gone.
+//! Owner locks, with which a new owner of a direction ends the sessions of the previous one.
 //!
-//! The server frees a session's user locks after it has rolled its transaction back: once the lock
-//! is free, the row locks are, and nothing of the old session can still commit.
+//! Each shard's session holds a user-level lock (`GET_LOCK`), so the next owner can find it, kill it and wait
+//! until it is gone. The server releases such a lock only after rolling back the session's transaction. Once
+//! the lock is free, so are the row locks, and nothing of the old session can still commit.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use crate::schema::owner_lock;
 
 /// How long a killed session may take to roll back and go.
 const GONE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Between two kills of whoever holds the lock now.
+/// The seconds between attempts to kill the lock's holder.
 const ATTEMPT_S: u32 = 2;
 
 /// Kills whoever holds the shard's lock and takes it. Returns once the old session is gone.
@@ -46,7 +46,7 @@ pub(super) async fn shut_out(
             );
             match conn.query_drop(format!("KILL CONNECTION {id}")).await {
                 Ok(()) => {}
-                // It went by itself.
+                // The session has already ended.
                 Err(mysql_async::Error::Server(server)) if server.code == 1094 => {}
                 // It has another account, because `apply` was just changed. Its node closes it, which frees the lock.
                 Err(mysql_async::Error::Server(server)) if server.code == 1095 => {}
@@ -75,7 +75,7 @@ pub(super) async fn shut_out(
     }
 }
 
-/// Takes the shard's lock for a session; the recovery before it has freed it.
+/// Takes the shard's lock for a session. The preceding recovery has freed it.
 pub(super) async fn take(conn: &mut Conn, options: &TargetOptions, shard: u16) -> Result<(), TargetError> {
     const WAIT_S: u32 = 5;
     let name = owner_lock(&options.marks(), &options.source, shard);
@@ -92,11 +92,11 @@ pub(super) async fn take(conn: &mut Conn, options: &TargetOptions, shard: u16) -
     )))
 }
 
-/// Whether a session that is not ours holds a lock of any shard of the direction, under an epoch
-/// above `raised`. Under our own epoch it is a session of ours that the server has not missed yet.
+/// Whether another owner's session holds the lock of any shard of the direction, under an epoch above
+/// `raised`. Under our own epoch, a holder is a dead session of ours that the server has not noticed yet.
 ///
-/// Between its recovery and its first session an owner holds no lock, so one that is not seen at
-/// once is looked for again.
+/// An owner holds no lock between its recovery and its first session, so the check is repeated for a few
+/// seconds.
 pub(super) async fn owned_by_other(
     options: &TargetOptions,
     ours: &OurConnections,
@@ -132,7 +132,7 @@ pub(super) async fn owned_by_other(
                 break;
             }
         }
-        // The answer is there; how the connection ends does not change it.
+        // The result is complete, so an error in disconnecting does not matter.
         let _ = conn.disconnect().await;
         Ok(other)
     })

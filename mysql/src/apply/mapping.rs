@@ -1,4 +1,5 @@
-//! How the columns of a source's table meet those of the target's: by name, each value as the target's column holds it.
+//! Matches the columns of a source table to the target's by name, and converts each value to an SQL literal
+//! for the target's column. This is used when rows are written as SQL rather than as row events.
 
 use weft_core::binlog::value::Value;
 use weft_core::catalog::{Column, TableVersion, is_same_column};
@@ -15,13 +16,14 @@ use super::shape::Shape;
 use super::sql::KeyColumn;
 use super::{TargetOptions, values};
 
-/// Versions are kept by the hash of a key: those under one key say nothing of rows under another.
+/// Advice for a primary key that differs. Row versions are stored by key hash, so those under one key do not
+/// apply under another.
 pub(super) const KEY_OF_ITS_TIME: &str = "If the key has changed at the source since these rows were \
                                           written, keep the old key only until they have arrived. If two \
                                           sites wrote while their keys differed, run weft repair for the \
                                           table";
 
-/// The columns of one version of a table, and where their values go.
+/// Maps the columns of one version of a source table to the target's.
 pub(super) struct Mapping<'a> {
     options: &'a TargetOptions,
     source: &'a TableVersion,
@@ -31,19 +33,21 @@ pub(super) struct Mapping<'a> {
     pub key_at: Vec<usize>,
     /// Names of the columns written.
     pub columns: Vec<String>,
-    /// Parallel to them: their places in the image, and how the target takes the values.
+    /// For each written column, its index in the row image and the conversion to the target's type.
     written: Vec<(usize, ColumnFit)>,
     absent: Vec<Absent>,
-    /// The source leaves generated columns out of some rows: NULL in them may be no value.
+    /// The source omits generated columns from some row images, so NULL in them may mean that the value is
+    /// missing.
     pub leaves_generated_out: bool,
-    /// Places in the target's table of columns that the source's does not have, as far as they may be written.
+    /// The indexes of the target's writable columns that the source lacks.
     pub only_there: Vec<usize>,
-    /// Those of them that are on their way to the source, and what its rows will hold in them there.
+    /// Those columns of `only_there` that the source is about to get, with the value that its existing rows
+    /// will have.
     pub filled: Vec<(String, String)>,
 }
 
 impl<'a> Mapping<'a> {
-    /// `written`: when the rows were.
+    /// `written` is when the rows were written at the source.
     pub(super) fn new(
         options: &'a TargetOptions,
         source: &'a TableVersion,
@@ -128,10 +132,11 @@ impl<'a> Mapping<'a> {
         self.written.iter().map(literal).collect()
     }
 
-    /// The literals for the columns written; and how many values stay away, as their column was dropped there.
+    /// Returns the literals for the written columns, and the number of values that are discarded because the
+    /// target has dropped their columns.
     ///
     /// # Errors
-    /// A value that the target would not hold as it is: going on would hide a loss.
+    /// The target would alter a value, which would be a silent loss of data.
     pub(super) fn row(&self, values: &[Value<'_>]) -> Result<(Vec<String>, u64), StepFailure> {
         let dropped = self.leave_out(values)?;
         let literal = |((at, fit), name): (&(usize, ColumnFit), &String)| {
@@ -149,10 +154,10 @@ impl<'a> Mapping<'a> {
         Ok((self.written.iter().zip(&self.columns).map(literal).collect::<Result<_, _>>()?, dropped))
     }
 
-    /// How many values of a row stay away, as their column was dropped there.
+    /// Counts the row's values that are discarded because the target has dropped their columns.
     ///
     /// # Errors
-    /// One has to wait for its column.
+    /// A value must wait until the target has its column.
     pub(super) fn leave_out(&self, values: &[Value<'_>]) -> Result<u64, StepFailure> {
         let mut dropped = 0;
         for absent in self.absent.iter().filter(|absent| absent.says_something(values)) {
@@ -164,12 +169,13 @@ impl<'a> Mapping<'a> {
         Ok(dropped)
     }
 
-    /// The columns written, and behind them those that are filled.
+    /// The written columns, followed by the filled ones.
     pub(super) fn all_columns(&self) -> Vec<String> {
         self.columns.iter().chain(self.filled.iter().map(|(name, _)| name)).cloned().collect()
     }
 
-    /// The columns of an insert of so many values: a row that changes its key brings those that only the target has.
+    /// The columns of an insert with this many values. A row whose key changes also brings the columns that
+    /// only the target has.
     pub(super) fn inserted(&self, values: usize) -> Vec<String> {
         if values == self.columns.len() + self.filled.len() {
             return self.all_columns();
@@ -226,7 +232,7 @@ fn key_of(
     shape.key_columns(names.into_iter()).map_err(|_| another_key(options, source, shape))
 }
 
-/// The target's table has its primary key over other columns.
+/// The failure for a target table whose primary key has different columns.
 pub(super) fn another_key(options: &TargetOptions, source: &TableVersion, shape: &Shape) -> StepFailure {
     if source.is_keyless() {
         let reason = StopCode::KeyDiffers.because(format!(
@@ -253,7 +259,7 @@ pub(super) fn another_key(options: &TargetOptions, source: &TableVersion, shape:
     StepFailure::does_not_fit(reason.about([&source.name]))
 }
 
-/// A server that is not strict would cut a masked value to what the column holds.
+/// Checks that masked values fit their columns, because a non-strict server would truncate them.
 fn masks_fit(options: &TargetOptions, table: &TableName, shape: &Shape) -> Result<(), StepFailure> {
     let Some(transform) = options.transforms.into_target(table) else { return Ok(()) };
     for column in &shape.table.columns {

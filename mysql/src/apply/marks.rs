@@ -1,4 +1,5 @@
-//! Reads and writes the rows of `weft.mark` for one line of a direction, and reads the direction's held-table queues.
+//! Reads and writes the rows of `weft.mark`, which store the position of each shard of a direction's queue.
+//! Also reads the direction's list of held-table queues.
 
 use weft_actors::ports::TargetError;
 use weft_core::hold::line::{LineId, SideLine, SideLines};
@@ -21,13 +22,14 @@ fn failed(options: &TargetOptions, error: &mysql_async::Error) -> TargetError {
     options.failure(error, "taking over the direction").into()
 }
 
-/// Shard, epoch and body of each.
+/// Returns the shard, epoch and body of each mark.
 pub(super) async fn read(
     conn: &mut Conn,
     options: &TargetOptions,
     locking: &str,
 ) -> Result<Vec<(u16, u64, Vec<u8>)>, TargetError> {
-    // No range of shards: MariaDB would wait for the row behind it, which is another direction's.
+    // The query has no range of shards, because MariaDB would then wait for the next row, which belongs to
+    // another direction.
     let select = format!(
         "SELECT shard, epoch, body FROM weft.mark WHERE channel = ? AND source = ? ORDER BY shard {locking}"
     );
@@ -39,7 +41,7 @@ pub(super) async fn read(
     Ok(rows)
 }
 
-/// Until the transaction ends.
+/// Reads the marks, and locks them until the transaction ends.
 pub(super) async fn lock(conn: &mut Conn, options: &TargetOptions) -> Result<LineMarks, TargetError> {
     decoded(options, &read(conn, options, "FOR UPDATE").await?)
 }
@@ -53,7 +55,8 @@ pub(super) fn decoded(
     Ok(LineMarks { epoch, marks: marks.collect::<Result<_, TargetError>>()? })
 }
 
-/// The mark in a row, as it stands alone: no rows follow in this transaction, so it names none.
+/// Decodes a stored mark without its lists of rows, because it is written again in a transaction that changes
+/// no rows.
 fn decode(options: &TargetOptions, shard: u16, body: &[u8]) -> Result<Mark, TargetError> {
     let mark = Mark::decode(body).map_err(|error| {
         TargetError::Refused(StopCode::WeftSchema.because(format!(
@@ -69,7 +72,7 @@ fn decode(options: &TargetOptions, shard: u16, body: &[u8]) -> Result<Mark, Targ
     Ok(Mark { named: Vec::new(), evictions: Vec::new(), carried: Vec::new(), ..mark })
 }
 
-/// Writes the marks under an epoch above `before`, and gives it.
+/// Writes the marks under an epoch above `before`, and returns that epoch.
 pub(super) async fn write(
     conn: &mut Conn,
     options: &TargetOptions,
@@ -93,7 +96,7 @@ pub(super) async fn write(
     Ok(epoch)
 }
 
-/// The side lines of the direction.
+/// Reads the direction's held-table queues.
 pub(super) async fn lines(
     conn: &mut Conn,
     options: &TargetOptions,

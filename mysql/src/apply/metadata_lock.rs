@@ -1,7 +1,9 @@
-//! Statements that keep a table's definition from changing during a transaction, and ask for it.
+//! Builds the statements that lock a table's definition for a transaction, and read it.
 //!
-//! pt-online-schema-change has triggers bring the changes of a table into its copy. Replayed rows fire none, as a native
-//! replica's do not: so rows go by SQL meanwhile. (<https://docs.percona.com/percona-toolkit/pt-online-schema-change.html>)
+//! They can also detect
+//! [pt-online-schema-change](https://docs.percona.com/percona-toolkit/pt-online-schema-change.html), which
+//! uses triggers to keep its copy of a table current. Row events fire no triggers, so rows are written as SQL
+//! while it runs.
 
 use std::fmt::Write as _;
 
@@ -19,16 +21,16 @@ pub(super) fn lock(table: &TableName) -> String {
     format!("SELECT 1 FROM {} LIMIT 0 FOR UPDATE", table.quoted())
 }
 
-/// How a table is locked and asked for its definition.
+/// The statements that lock a table and read its definition.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct DefinitionQuestion {
-    /// Also, of a server of this flavour, whether pt-online-schema-change copies the table. Its triggers wait for the lock: so
-    /// none that is not seen misses a row.
+    /// If set to the server's flavour, they also check whether pt-online-schema-change is copying the table.
+    /// Creating its triggers waits for the lock, so a trigger that is not seen cannot miss a row.
     pub asks_for_copy: Option<Flavour>,
 }
 
 impl DefinitionQuestion {
-    /// How many statements it has.
+    /// The number of statements for each table.
     pub(super) fn statements(self) -> usize {
         2 + usize::from(self.asks_for_copy.is_some())
     }
@@ -42,7 +44,8 @@ impl DefinitionQuestion {
             "; SELECT 1 FROM information_schema.triggers WHERE event_object_schema = {schema} \
              AND event_object_table = {name} AND LEFT(trigger_name, 7) = {prefix}"
         );
-        // It shows triggers only to who may make some. The copy is made before them, and mostly has its usual name.
+        // MySQL shows triggers only to accounts that may create them. The tool creates its copy first,
+        // usually under the default name.
         if flavour == Flavour::MySql {
             let copy: String = format!("_{}_new", table.table).chars().take(NAME_CHARACTERS_MAX).collect();
             let _ = write!(
@@ -54,7 +57,7 @@ impl DefinitionQuestion {
         text
     }
 
-    /// The definitions in what the server answered about some tables; None: that one is no base table.
+    /// Extracts each table's digest from the results. `None` means that it is not a base table.
     pub(super) fn definitions(
         self,
         answers: &[StatementResult],

@@ -1,4 +1,5 @@
-//! What recoveries and operators read and write in the conflict log, outside of any shard's session.
+//! Records and reads operators' skips and rewinds in the conflict log, and closes conflicts that no site
+//! resolves any more. This runs outside the shards' sessions.
 
 use weft_actors::ports::TargetError;
 use weft_core::filter::referee::{Ruling, Why};
@@ -13,11 +14,11 @@ use crate::connect::{SessionRole, connect};
 /// Verdict of a change that an operator skipped.
 pub(super) const SKIPPED: &str = "skipped";
 
-/// Of the newest change that was applied when an operator had the direction begin again.
+/// The verdict that records the newest applied change when an operator rewound the direction.
 pub(super) const REWOUND: &str = "rewound";
 
-/// Closes what an earlier configuration left open: nobody here decides it any more, and what is open
-/// is never trimmed.
+/// Closes the conflicts that an earlier configuration left open. This site no longer resolves them, and open
+/// conflicts are never trimmed.
 pub(super) async fn close_undecided(conn: &mut Conn, options: &TargetOptions) -> Result<(), TargetError> {
     conn.exec_drop(
         "UPDATE weft.conflict SET ruling = ?, ruled_by = ?, ruled_at = NOW(6) WHERE channel = ? AND source = ? AND ruling = ?",
@@ -50,7 +51,7 @@ pub(super) async fn recorded(
     Ok(texts.iter().filter_map(|text| text.parse().ok()).collect())
 }
 
-/// Puts on record that an operator skipped the change at `scn`.
+/// Records that an operator skipped the change at `scn`.
 pub(super) async fn record_skip(options: &TargetOptions, scn: Scn, what: &str) -> Result<(), TargetError> {
     let conn = connect(&options.endpoint, SessionRole::Control).await?;
     watched(options, conn, |mut conn| async move {
@@ -61,7 +62,7 @@ pub(super) async fn record_skip(options: &TargetOptions, scn: Scn, what: &str) -
     .await
 }
 
-/// Puts on record what an operator had done about the change at `scn`.
+/// Records an operator's command concerning the change at `scn`.
 pub(super) async fn note(
     conn: &mut Conn,
     options: &TargetOptions,

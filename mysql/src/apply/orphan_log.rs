@@ -50,9 +50,9 @@ pub struct OrphanRecord {
 #[derive(Debug)]
 pub struct RecordedRow {
     pub key: Arc<CascadeKey>,
-    /// What it refers to. None: that parent is there, or it refers to none.
+    /// The values of the missing parent. `None` if the parent exists, or the row references none.
     pub missing_parent: Option<Vec<ReferencedValue>>,
-    /// The condition that finds it.
+    /// The SQL condition that finds the row.
     condition: String,
 }
 
@@ -70,11 +70,12 @@ pub struct OrphanLog {
     conn: Conn,
     channel: String,
     instance: String,
-    /// The tables of the records that were read last. None: it does not exist.
+    /// The definitions of the tables of the records that were read last. `None` if a table does not exist.
     tables: HashMap<TableName, Option<TableVersion>>,
 }
 
-/// The condition that the row `t` refers to a parent that is missing. Whoever is deleting that parent is waited for.
+/// The SQL condition that the row `t` references a missing parent. It waits for any transaction that is
+/// deleting that parent.
 pub(super) fn lacks_parent(key: &CascadeKey) -> String {
     let pairs =
         || key.columns.iter().zip(&key.parent_columns).map(|(own, parent)| (quote(own), quote(parent)));
@@ -107,7 +108,8 @@ impl OrphanRecord {
 
 impl OrphanLog {
     /// # Errors
-    /// Here and below: the server does not answer, or refuses. The log must not be used again then.
+    /// This and the following methods fail if the server does not respond, or rejects a statement. The log
+    /// must not be used again then.
     pub async fn open(servers: &Servers, instance: &str, channel: &str) -> Result<OrphanLog, ConnectError> {
         let conn = connect(&servers.for_writing(servers.primary().endpoint), SessionRole::Apply).await?;
         Ok(OrphanLog {
@@ -147,12 +149,12 @@ impl OrphanLog {
         Ok(self.conn.exec_first(count, (self.channel.as_str(),)).await?.unwrap_or(0))
     }
 
-    /// Whether applications may write here. Otherwise no orphan is changed here either.
+    /// Whether applications may write to the server. If they may not, orphans are not changed either.
     pub async fn is_open(&mut self) -> Result<bool, Error> {
         self.conn.is_open_to_applications().await
     }
 
-    /// None: the row is gone, or so is its foreign key.
+    /// Finds the recorded row. Returns `None` if the row or its foreign key no longer exists.
     pub async fn find(
         &mut self,
         record: &OrphanRecord,
@@ -214,7 +216,7 @@ impl OrphanLog {
         let [incoming, local] = [Verdict::IncomingEvicted, Verdict::LocalEvicted].map(Verdict::as_str);
         let rows: Vec<Option<String>> =
             self.conn.exec(select, (incoming, incoming, local, &*table.schema, &*table.table)).await?;
-        // As most collations compare them.
+        // Ignores case and trailing spaces, as most collations do.
         let loosely = |text: Option<&str>| text.map(|text| text.trim_end().to_lowercase());
         let has_values = |row: Row| {
             values.iter().all(|one| loosely(value_of(&row, &one.column)) == loosely(Some(&one.text)))

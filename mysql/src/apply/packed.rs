@@ -1,4 +1,5 @@
-//! A table whose rows are read with SELECT and become events.
+//! Reads a table's rows with `SELECT`, and encodes them as binlog row images and events. Copies, repairs,
+//! merges and cascades use this.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -37,7 +38,8 @@ pub(super) struct PackedTable {
 }
 
 impl PackedTable {
-    /// Columns that the server fills for itself are left out: such rows go by SQL, and the target fills its own.
+    /// Omits the server's hidden system columns. Rows of such tables are applied as SQL, and the target fills
+    /// those columns itself.
     pub async fn new(
         conn: &mut Conn,
         options: &TargetOptions,
@@ -74,7 +76,8 @@ impl PackedTable {
         Ok(PackedTable { shape, map, table, key, flavour: head.flavour })
     }
 
-    /// Whether the server has no one order for the column: its index, a sort and a comparison each have their own.
+    /// Whether the server orders the column inconsistently, so that its index, a sort and a comparison can
+    /// disagree.
     pub fn is_misordered(&self, column: &Column) -> bool {
         real_type(column.type_code, column.meta) == STRING
             && collation_of(&self.shape, column).is_some_and(|name| misorders_char(self.flavour, name))
@@ -122,7 +125,8 @@ impl PackedTable {
         Ok((TableKeys::new(table).primary(&table.columns, &all), literals.collect::<Result<_, _>>()?))
     }
 
-    /// Reads of each row its number among `keys` and its JSON; where it `holds` them, also what [`Self::row_image`] takes.
+    /// Builds a query for each row's index in `keys` and its JSON. If `holds` is true, the query also locks
+    /// the rows and selects the input of [`Self::row_image`].
     pub fn select(&self, dialect: Dialect, keys: LiteralRows<'_>, holds: bool) -> String {
         let what = format!("k.i, {}", json::bounded(&self.shape));
         if !holds {
@@ -132,12 +136,12 @@ impl PackedTable {
         sql::select(dialect, &what, &self.table.name, &self.key, keys)
     }
 
-    /// What [`Self::row_image`] takes, of the table `t`.
+    /// The select list over table `t` whose result [`Self::row_image`] takes.
     pub fn printed(&self) -> String {
         self.printed_as(|value| value)
     }
 
-    /// The same where the condition holds; else NULLs.
+    /// Like [`Self::printed`], but the values are NULL where the condition is false.
     pub fn printed_if(&self, condition: &str) -> String {
         self.printed_as(|value| format!("IF({condition},{value},NULL)"))
     }
@@ -159,7 +163,7 @@ impl PackedTable {
         let [Some(nulls), values @ ..] = answer else {
             return Err(unfit(&"the server did not return the row"));
         };
-        // A server prints NULL, with a warning, for what its packets have no room for.
+        // For a value that exceeds `max_allowed_packet`, the server returns NULL with only a warning.
         if nulls.iter().zip(values).any(|(is_null, value)| *is_null == b'0' && value.is_none()) {
             return Err(unfit(
                 &"a value is longer than that server's max_allowed_packet, which must be raised",
@@ -168,7 +172,7 @@ impl PackedTable {
         pack::image(&self.table.columns, values, |_| false).map_err(|error| unfit(&error))
     }
 
-    /// Table map and rows event of an image, or of several in a row.
+    /// Builds the table map event and the rows event for one or more concatenated images.
     pub fn events(&self, kind: RowsKind, image: &[u8]) -> Vec<u8> {
         row_event(kind, &self.map, image, self.flavour).expect("the map was read when it was made")
     }
@@ -182,7 +186,7 @@ fn collation_of<'a>(shape: &'a Shape, column: &Column) -> Option<&'a str> {
     shape.collations[shape.table.column(&column.name)?].as_deref()
 }
 
-/// UTF-8 as the column stores it.
+/// Converts UTF-8 text to the column's character set.
 async fn in_charset(
     conn: &mut Conn,
     options: &TargetOptions,

@@ -1,4 +1,5 @@
-//! Questions about the target's tables that are asked outside of any batch, each on a connection of its own.
+//! Queries the current state of the target's tables outside of any batch. Each query opens its own
+//! connection.
 
 use std::collections::BTreeSet;
 
@@ -72,7 +73,7 @@ pub(super) async fn is_created_since(
     Ok(is_new.map(|is_new| is_new == 1))
 }
 
-/// Waits for the answer on the connection with this id, for as long as the server works on it.
+/// Waits for the result on the connection with this id, for as long as the server is working on it.
 async fn answered<T>(
     options: &TargetOptions,
     id: u64,

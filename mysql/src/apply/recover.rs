@@ -1,5 +1,5 @@
-//! Taking a direction over: nothing in memory is trusted, the old owner is shut out, and only then the
-//! marks are read.
+//! Takes over a direction at its target. Recovery trusts nothing in memory: it ends the previous owner's
+//! sessions, and only then raises the epoch and reads the marks.
 
 use weft_actors::ports::{Recovered, TargetError};
 use weft_core::binlog::read_only::ReadOnlyRole;
@@ -36,11 +36,11 @@ async fn take_over(
     start: Option<Scn>,
 ) -> Result<Recovered, TargetError> {
     refuse_read_only(&mut conn, options).await?;
-    // Marks that are logged as statements would never come back in the binlog.
+    // Capture could not read marks that are logged as statements.
     let [sql_log_bin, format] =
         conn.variables(["sql_log_bin", "binlog_format"]).await.map_err(|error| failed(options, &error))?;
     refuse_without_rows(options, &sql_log_bin, &format)?;
-    // At a first start the replicator of this instance may not have come to it yet.
+    // At the first start, this instance's capture may not have created the schema yet.
     install::create_missing(&mut conn).await.map_err(|error| failed(options, &error))?;
     if options.replicates {
         install::create_if_missing(&mut conn, DDL).await.map_err(|error| failed(options, &error))?;
@@ -68,12 +68,12 @@ async fn take_over(
     }
     let (mut skipped, renews_to) = on_record(&mut conn, options, raised.as_ref()).await?;
     let lines = marks::lines(&mut conn, options, "").await?;
-    // What the conflict log says of a transaction may be of its part in another line.
+    // A skip in the conflict log may concern the part of a transaction that is in another queue.
     if let Some(line) = options.line {
         skipped = lines.get(line).into_iter().flat_map(|line| line.skipped()).collect();
     }
-    // The locks go with the connection; the sessions wait for them. Whoever takes one in between has
-    // raised the epoch above ours first.
+    // Disconnecting releases the locks, for which the shards' sessions wait. Any other owner that takes one
+    // meanwhile has first raised the epoch above ours.
     conn.disconnect().await.map_err(|error| failed(options, &error))?;
     let (epoch, before, marks) = match raised {
         Some(Raised { epoch, before, marks }) => (epoch, before, Some(marks)),
@@ -90,8 +90,8 @@ fn failed(options: &TargetOptions, error: &mysql_async::Error) -> TargetError {
     options.failure(error, "taking over the direction").into()
 }
 
-/// The shards configured now and those that ever had a mark here: a direction that had more of them
-/// may have left a session behind.
+/// The configured shards and all that ever had a mark, because a direction that had more shards may have left
+/// a session behind.
 pub(super) fn owned_shards(shards: u16, known: &[(u16, u64, Vec<u8>)]) -> std::collections::BTreeSet<u16> {
     (0..shards).chain(known.iter().map(|(shard, _, _)| *shard)).collect()
 }
@@ -111,13 +111,13 @@ pub(super) async fn refuse_read_only(conn: &mut Conn, options: &TargetOptions) -
     })
 }
 
-/// What is written in a session with these settings must come into the binlog as rows.
+/// Requires that the session's writes are logged as rows.
 pub(super) fn refuse_without_rows(
     options: &TargetOptions,
     sql_log_bin: &str,
     format: &str,
 ) -> Result<(), TargetError> {
-    // Where it has no format to choose, it logs rows.
+    // A server without `binlog_format` always logs rows.
     let fix = match (format, sql_log_bin) {
         ("ROW" | "", "ON") => return Ok(()),
         (_, "ON") => "Run SET GLOBAL binlog_format = ROW",
@@ -143,15 +143,15 @@ pub(super) fn read_only(options: &TargetOptions) -> Reason {
     ))
 }
 
-/// What the marks were raised to, and what they were before.
+/// The marks after a recovery, with their new and previous epochs.
 struct Raised {
     epoch: Epoch,
     before: Epoch,
     marks: Vec<(u16, Mark)>,
 }
 
-/// Raises the epoch in all mark rows in one transaction and reads them. None: there are none, and
-/// nothing to create them with.
+/// Reads all marks and raises their epoch, in one transaction. Returns `None` if there are no marks and no
+/// `start` to create them from.
 async fn raise(
     conn: &mut Conn,
     options: &TargetOptions,
@@ -181,8 +181,8 @@ async fn raise(
     Ok(Some(Raised { epoch, before, marks }))
 }
 
-/// What operators had done that no watermark has passed: the changes that they skipped, and how far the direction
-/// was when they had it begin again.
+/// Reads the operators' commands above the watermark: the skipped changes, and how far the direction had come
+/// before a rewind.
 async fn on_record(
     conn: &mut Conn,
     options: &TargetOptions,

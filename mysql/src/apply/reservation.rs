@@ -1,7 +1,8 @@
-//! Keeps a table as it is from the look at its history until a statement is run on it.
+//! Keeps other sessions from altering a table between Weft's check of its history and the replicated DDL
+//! statement.
 //!
-//! No lock that lets applications write can be handed to an `ALTER`. But a reader keeps other sessions' from ending, and an
-//! `ALTER` that fails shows whether one has begun.
+//! No lock that lets applications write can be handed over to an `ALTER`. Instead, an open read transaction
+//! keeps other `ALTER`s from finishing, and a deliberately failing `ALTER` detects one that has begun.
 
 use mysql_async::Error;
 use weft_core::tables::TableName;
@@ -12,7 +13,8 @@ use crate::conn::single::SingleStatement;
 use crate::connect::is_connection_lost;
 
 pub(super) const LOCK_WAIT_TIMEOUT: u16 = 1205;
-/// Applications wait behind an `ALTER` that waits for the reader. So the server ends that, even if this node hangs.
+/// The server ends the reading session after this many seconds, even if this node hangs, because applications
+/// queue behind an `ALTER` that waits for it.
 pub(super) const RESERVED_S: u32 = 5;
 
 pub(super) struct Reservation {
@@ -21,7 +23,7 @@ pub(super) struct Reservation {
 }
 
 impl Reservation {
-    /// Once nobody alters the table.
+    /// Waits until no session is altering the table, and reserves it.
     pub async fn take(conn: &mut Conn, mut reader: Conn, table: &TableName) -> Result<Reservation, Error> {
         wait_for_alter(conn, table).await?;
         reader
@@ -33,21 +35,22 @@ impl Reservation {
         Ok(Reservation { reader, table: table.clone() })
     }
 
-    /// Runs the statement; false: the reservation has lapsed.
+    /// Runs the statement. Returns false if the reservation has expired.
     pub async fn run(mut self, conn: &mut Conn, text: &str) -> Result<bool, Error> {
         let statement = SingleStatement::prepare(conn, text).await?;
         wait_for_alter(conn, &self.table).await?;
         if self.reader.query_drop("DO 0").await.is_err() {
             return Ok(false);
         }
-        // The statement is on its way before the reader lets go. How that ends does not change it.
+        // The statement is sent before the reader releases the table. An error in disconnecting does not
+        // matter.
         let (ran, _) = futures::join!(statement.run(conn), self.reader.disconnect());
         ran.map(|()| true)
     }
 }
 
-/// Only an `ALTER` takes the lock that `ALTER`s alone wait for. This one fails once it has that, and is not logged: no
-/// column's name ends in a space.
+/// Waits for a running `ALTER`, by taking the lock that only `ALTER`s take. This one then fails and is not
+/// logged, because no column name can end in a space.
 async fn wait_for_alter(conn: &mut Conn, table: &TableName) -> Result<(), Error> {
     wait_for_lock(
         conn,
@@ -59,7 +62,7 @@ async fn wait_for_alter(conn: &mut Conn, table: &TableName) -> Result<(), Error>
 async fn wait_for_lock(conn: &mut Conn, sql: &str) -> Result<(), Error> {
     match conn.query_drop(sql).await {
         Err(error) if is_connection_lost(&error) => Err(error),
-        // Whatever else is in the way, the statement itself meets too.
+        // The real statement will report any other error itself.
         Err(Error::Server(refusal)) if refusal.code != LOCK_WAIT_TIMEOUT => Ok(()),
         other => other,
     }

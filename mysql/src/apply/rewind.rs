@@ -1,5 +1,7 @@
-//! Has a direction begin again at an earlier change: its marks say that it was not further, and the conflict log keeps how
-//! far it had been, in one transaction. Or has it go on at a later one.
+//! Moves a direction's position, back for a rewind or forward past a gap.
+//!
+//! One transaction rewrites the marks and records the move in the conflict log. For a rewind, that record
+//! keeps how far the direction had come.
 
 use weft_actors::ports::TargetError;
 use weft_core::hold::regroup::LineMarks;
@@ -16,7 +18,7 @@ use crate::conn::Conn;
 use crate::connect::{SessionRole, connect};
 use crate::schema::SKIPPED_GAP;
 
-/// See [`weft_actors::ports::Target::may_rewind`]. Whoever applies the direction goes on meanwhile.
+/// See [`weft_actors::ports::Target::may_rewind`]. The direction keeps running during this check.
 pub(super) async fn may_rewind(options: &TargetOptions, to: Scn) -> Result<(), TargetError> {
     let conn = connect(&options.endpoint, SessionRole::Control).await?;
     watched(options, conn, |mut conn| async move {
@@ -29,7 +31,7 @@ pub(super) async fn may_rewind(options: &TargetOptions, to: Scn) -> Result<(), T
     .await
 }
 
-/// How far the direction has ever been, which is behind `to`.
+/// Returns the furthest SCN that the direction has ever applied, and fails unless that is after `to`.
 async fn reached_behind(
     conn: &mut Conn,
     options: &TargetOptions,
@@ -38,7 +40,7 @@ async fn reached_behind(
 ) -> Result<Scn, TargetError> {
     let watermark = marks.iter().map(|(_, mark)| mark.watermark).max().unwrap_or(Scn::ZERO);
     let above = marks.iter().flat_map(|(_, mark)| &mark.runs).map(|run| run.last.transaction());
-    // One that was begun again before, and is not there yet, had been further.
+    // A direction that is still catching up after an earlier rewind had been further.
     let earlier = notes::recorded(conn, options, notes::REWOUND, watermark).await?;
     let reached = above.chain(earlier).fold(watermark, Scn::max);
     if to < reached {
@@ -51,7 +53,7 @@ async fn reached_behind(
     ))))
 }
 
-/// See [`weft_actors::ports::Target::rewind`]; gives the epoch of the marks.
+/// See [`weft_actors::ports::Target::rewind`]. Returns the new epoch of the marks.
 pub(super) async fn rewind(options: &TargetOptions, to: Scn) -> Result<Epoch, TargetError> {
     watched(options, options.connect_marking().await?, |conn| async move {
         let mut held = HeldMarks::take(conn, options).await?;
@@ -66,7 +68,7 @@ pub(super) async fn rewind(options: &TargetOptions, to: Scn) -> Result<Epoch, Ta
     .await
 }
 
-/// See [`weft_actors::ports::Target::skip_to`]; gives the epoch of the marks.
+/// See [`weft_actors::ports::Target::skip_to`]. Returns the new epoch of the marks.
 pub(super) async fn skip_to(options: &TargetOptions, to: Scn) -> Result<Epoch, TargetError> {
     watched(options, options.connect_marking().await?, |conn| async move {
         let mut held = HeldMarks::take(conn, options).await?;
@@ -94,7 +96,7 @@ async fn record_gap(conn: &mut Conn, options: &TargetOptions, after: Scn) -> Res
         .map_err(|error| options.failure(&error, "recording a gap in weft.ddl").into())
 }
 
-/// The marks of a direction whose owner is shut out, locked in an open transaction.
+/// A direction's marks, locked in an open transaction after its owner's sessions were ended.
 struct HeldMarks {
     conn: Conn,
     before: Epoch,
@@ -105,7 +107,7 @@ impl HeldMarks {
     async fn take(mut conn: Conn, options: &TargetOptions) -> Result<HeldMarks, TargetError> {
         refuse_read_only(&mut conn, options).await?;
         let known = marks::read(&mut conn, options, "").await?;
-        // What is in flight is committed or gone once its session is.
+        // Once a session has ended, its transaction is either committed or rolled back.
         for shard in owned_shards(0, &known) {
             lock::shut_out(&mut conn, options, shard).await?;
         }

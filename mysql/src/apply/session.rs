@@ -1,28 +1,23 @@
-//! A shard's session at the target: one step, one answer.
+//! A shard's session at the target. The applier in `weft_core` sends it one step of a batch at a time, and it
+//! runs that step and returns the outcome.
 //!
-//! | file | what |
+//! | Modules | Purpose |
 //! |---|---|
-//! | `opening` | settings, lock and epoch of a new session |
-//! | `names` | gives rows the target's names for their columns |
-//! | `find` | locks and reads rows by the keys of images |
-//! | `certify` | makes those locks count on all nodes of a Galera cluster |
-//! | `holder` | the row that holds a unique key, as the event that deletes it |
-//! | `search` | whether the holders of a prefix key are found by its index or by a scan |
-//! | `held`, `credits` | rows that are read whole to be merged, and what they hold on credit |
-//! | `rehearsal` | tries merged rows, and takes them back |
-//! | `row_events` | writes rows by `BINLOG` |
-//! | `write` | writes rows by SQL, where replay cannot |
-//! | `cascade` | finds and changes the rows that a cascade reaches |
-//! | `keyless` | updates and deletes in tables without a key |
-//! | `doubts` | marks tables as unverified, for example when SQL fires their triggers |
-//! | `clock` | the times of statements for system-versioned tables |
-//! | `kept` | values in columns that the source does not have yet |
-//! | `moved` | such values in rows whose keys change |
-//! | `own_values` | reads them, for both |
-//! | `conflicts`, `losses` | the conflict log, and what is told of it |
-//! | `orphans` | child rows that evictions have left without a parent |
-//! | `alike` | whether a row is the one that a change was made upon |
-//! | `row_group` | rows that are written together |
+//! | `opening` | Opens the session, takes the shard's lock and checks the epoch. |
+//! | `names` | Gives columns the names that they have at the target. |
+//! | `find`, `alike` | Lock and read rows by key, and compare them with row images. |
+//! | `certify` | Makes row locks effective on all nodes of a Galera cluster. |
+//! | `holder`, `search` | Find the row that holds a unique value, by index or by a scan. |
+//! | `held`, `credits`, `rehearsal` | Read rows to be merged and their credits, and test the merged rows. |
+//! | `write`, `row_group` | Group rows, and write them as SQL where row events cannot be used. |
+//! | `row_events` | Writes rows with `BINLOG` statements. |
+//! | `keyless` | Updates and deletes rows of tables without a key. |
+//! | `clock` | Sets the time of statements on system-versioned tables. |
+//! | `cascade` | Finds and changes the rows that a cascade reaches. |
+//! | `kept`, `moved`, `own_values` | Preserve values in columns that only the target has. |
+//! | `conflicts`, `losses` | Write the conflict log, and report lost writes. |
+//! | `orphans` | Reports child rows that evictions have left without a parent. |
+//! | `doubts` | Marks tables as unverified, for example when SQL fires their triggers. |
 
 mod alike;
 mod cascade;
@@ -79,13 +74,13 @@ pub(super) use opening::{Owner, open};
 use row_events::Replayer;
 pub(super) use search::HolderScans;
 
-/// Fewer rows than this are done with before another round trip is.
+/// Writing fewer rows than this takes less time than another round trip.
 const SMALL_ROWS: usize = 200;
 
-/// A shard's connection, with what it knows.
+/// A shard's connection, with its caches and the state of its open transaction.
 pub(super) struct TargetSession {
     conn: Conn,
-    /// Whoever uses the connection alone has [`TargetSession::send_ahead`] done first.
+    /// Code that uses `conn` directly must call [`TargetSession::send_ahead`] first.
     ahead: Ahead,
     dialect: Dialect,
     options: Arc<TargetOptions>,
@@ -98,13 +93,13 @@ pub(super) struct TargetSession {
     ordered: Board<OrderedTables>,
     names: names::KnownNames,
     replayer: Replayer,
-    /// The answer to the transaction's last `ReadRows`, which its conflict records point into.
+    /// The result of the transaction's last `ReadRows`, to which its conflict records refer by index.
     rows_read: Vec<find::RowRead>,
-    /// What the transaction is to do before it is committed, and to count then.
+    /// What the transaction must still write before its commit, and count afterwards.
     unsettled: Unsettled,
-    /// Conflicts were written since the log was trimmed last.
+    /// The number of conflicts written since the log was last trimmed.
     conflicts_written: u64,
-    /// Of the open transaction.
+    /// The losses of the open transaction.
     losses: losses::Losses,
     orphans: orphans::OrphanSearch,
     holder_search: search::HolderSearch,
@@ -114,7 +109,7 @@ pub(super) struct TargetSession {
     server_id: u32,
     /// The connection is in an unknown state: it is not used again.
     lost: bool,
-    /// The server undoes a whole transaction where a lock is not had in time, and not the statement alone.
+    /// `innodb_rollback_on_timeout` is on, so a lock wait timeout rolls back the whole transaction.
     undoes_all: bool,
     /// Whether the server lets the session set the time of a statement. None: it was not needed yet.
     may_set_time: Option<bool>,
@@ -128,7 +123,7 @@ impl Session for TargetSession {
             self.in_time(async |this| {
                 let result = this.carry_out(step).await;
                 if matches!(result, Err(StepFailure::Refused { .. } | StepFailure::BreaksCheck { .. })) {
-                    // The reason may be a shape that the table does not have any more.
+                    // The cause may be a cached table definition that is out of date.
                     this.send_ahead().await?;
                     this.shapes.compare_assumed(&mut this.conn, &mut this.ahead, &this.options).await?;
                 }
@@ -144,7 +139,8 @@ impl Session for TargetSession {
 }
 
 impl TargetSession {
-    /// Whether the table takes images of the source's as they are; else rows are written by their values.
+    /// Whether the source's row images can be applied to the table as row events. Otherwise rows are written
+    /// as SQL.
     pub(super) fn takes_images(&mut self, format: &Arc<[u8]>, source: &TableVersion, here: &Shape) -> bool {
         let computes = self.dialect.computes_replayed();
         let mut columns = source.columns.iter().zip(&here.table.columns);
@@ -157,20 +153,20 @@ impl TargetSession {
             && !self.options.history.is_followed_by_triggers(&here.table.name)
     }
 
-    /// Has the shapes of tables in which so many rows are to be found or written.
+    /// Makes the shapes of these tables available, for a step with this many rows.
     pub(super) async fn know(
         &mut self,
         rows: usize,
         tables: impl Iterator<Item = &TableName> + Clone,
     ) -> Result<(), StepFailure> {
-        // Of a large batch nothing should be done in vain.
+        // A large batch verifies them first, so that none of its work is wasted.
         if rows < SMALL_ROWS && self.shapes.expect(&mut self.ahead, tables.clone()).await {
             return Ok(());
         }
         self.shapes.prove_all(&mut self.conn, &mut self.ahead, &self.options, tables).await
     }
 
-    /// The table's shape, which stays so until the end of the transaction.
+    /// Returns the table's shape, which cannot change until the transaction ends.
     pub(super) async fn shape(&mut self, table: &TableName) -> Result<Arc<Shape>, StepFailure> {
         let proved = self.shapes.prove(&mut self.conn, &mut self.ahead, &self.options, table).await;
         let shape = proved.map_err(|failure| failure.about([table]))?;
@@ -187,7 +183,8 @@ impl TargetSession {
         Ok(shape)
     }
 
-    /// Does it, unless the session is lost, for as long as the server works on it; and what its failure means.
+    /// Runs `act` for as long as the server is working on it, and converts a failure to an outcome. Does
+    /// nothing if the session is lost.
     async fn in_time(&mut self, act: impl AsyncFnOnce(&mut Self) -> Result<Outcome, StepFailure>) -> Outcome {
         if self.lost {
             return Outcome::ConnectionLost;
@@ -253,7 +250,8 @@ impl TargetSession {
             }
             Step::Commit => {
                 kept::write_again(self).await?;
-                // The commit must not go with a mark that may find another owner.
+                // The commit must not be sent with the mark, whose update may show that another owner has
+                // taken over.
                 if !self.ahead.is_empty() {
                     self.send_ahead().await?;
                 }
@@ -295,7 +293,7 @@ impl TargetSession {
         position.map(Outcome::Position).ok_or_else(|| StepFailure::refused(no_binlog(&self.options.place())))
     }
 
-    /// Has the mark written before the next statement. It may carry whole rows.
+    /// Defers writing the mark until the next statement. A mark may contain whole rows.
     pub(super) fn write_mark(&mut self, mark: &Mark) -> Result<(), StepFailure> {
         let update = self.update_of(mark);
         self.fits_packet(&update, "writing the mark")?;
@@ -319,10 +317,13 @@ impl TargetSession {
         }
     }
 
-    /// The update that writes the mark. It finds its row only while nobody has raised the epoch, and while the
-    /// server is not read-only: it was demoted then, and the account may be one that could write all the same. In a
-    /// session that replays, also only while no `SET GLOBAL` has changed what that does. Behind an SQL proxy, also only in the
-    /// session that was opened: another one has neither its settings nor its lock.
+    /// Builds the update that writes the mark. It finds its row only if all of these are true:
+    ///
+    /// - No other owner has raised the epoch.
+    /// - The server is not read-only. The account might still be able to write to a demoted server.
+    /// - If the session applies row events, no `SET GLOBAL` has made that unsafe.
+    /// - Behind an SQL proxy, it runs in the original session. Another one would lack its settings and its
+    ///   lock.
     fn update_of(&self, mark: &Mark) -> String {
         let body = bytes_literal(&mark.encode_for(self.options.upgrade.formats()));
         let [channel, source] = [&self.options.marks(), &self.options.source].map(|name| text_literal(name));
@@ -340,13 +341,14 @@ impl TargetSession {
         update
     }
 
-    /// Runs statements, with what waits ahead of them.
+    /// Runs statements, after any deferred ones.
     pub(super) async fn ask(&mut self, sql: &str, doing: &str) -> Result<Vec<StatementResult>, StepFailure> {
         self.fits_packet(sql, doing)?;
         self.ahead.run(&mut self.conn, &self.options, sql, doing).await
     }
 
-    /// [`TargetSession::ask`] for statements that write rows. One that has to be [lenient] comes alone.
+    /// Like [`TargetSession::ask`], for statements that write rows. One that must be [non-strict](lenient) is
+    /// sent alone.
     async fn write_rows(&mut self, sql: &str, doing: &str) -> Result<Vec<StatementResult>, StepFailure> {
         if !lenient::is_needed(sql) {
             return self.ask(sql, doing).await;
@@ -358,7 +360,7 @@ impl TargetSession {
         Ok(vec![(found.map_err(|error| self.options.failure(&error, doing))?, Vec::new())])
     }
 
-    /// Does what waits.
+    /// Runs the deferred statements.
     pub(super) async fn send_ahead(&mut self) -> Result<(), StepFailure> {
         self.ahead.run(&mut self.conn, &self.options, "", "").await.map(drop)
     }
@@ -387,7 +389,8 @@ impl TargetSession {
         })
     }
 
-    /// Something cannot be kept, as no packet holds it. In hexadecimal it has twice its length.
+    /// The failure for data that cannot be saved because it exceeds the packet limit. Hexadecimal doubles its
+    /// length.
     fn too_long(&self, table: &TableName, what: &str) -> StepFailure {
         let reason = StopCode::ServerLimit.because(format!(
             "{what} is too large to be saved at {} with max_allowed_packet = {}. Run SET GLOBAL \
@@ -414,7 +417,7 @@ impl TargetSession {
         self.unsettled = Unsettled::default();
     }
 
-    /// Turns a failure into the outcome, and keeps the promises that come with it.
+    /// Converts a failure to an outcome, and puts the session into the state that this outcome promises.
     async fn failed(&mut self, failure: StepFailure) -> Outcome {
         let failure = match failure {
             StepFailure::LockTimedOut if self.undoes_all => StepFailure::Deadlock,
@@ -431,7 +434,7 @@ impl TargetSession {
                     "lost the connection to the target"
                 );
             }
-            // The server may have undone no more than the statement.
+            // The server may have rolled back only the statement.
             StepFailure::Deadlock | StepFailure::Reshaped => {
                 if failure == StepFailure::Reshaped {
                     self.shapes.forget().await;
@@ -445,7 +448,7 @@ impl TargetSession {
                     return Outcome::ConnectionLost;
                 }
             }
-            // The locks on tables that the statement was to take may be what it waited for.
+            // The statement may have timed out on the metadata locks that it was meant to take.
             StepFailure::LockTimedOut => self.shapes.rolled_back_to_savepoint(),
             StepFailure::DuplicateKey
             | StepFailure::MissingRow

@@ -1,15 +1,15 @@
-//! The target's tables as they are now.
+//! Tracks the current definitions of the target's tables, called shapes, and verifies them in each
+//! transaction.
 //!
-//! A replay puts values into columns by their order and never asks for their names: on MariaDB
-//! 10.11 it drops the values of a column that the target does not have, fills one that only the
-//! target has with its default, and reinterprets text of another character set, all without an
-//! error. So the shape is proved in each transaction before its first row: a read of no rows takes
-//! the table's metadata lock, which holds until the end of the transaction, and the text of
-//! `SHOW CREATE TABLE` is then compared with the one that the cached shape was read under.
+//! Row events assign values to columns by position. Without any error, MariaDB 10.11 drops the values of a
+//! column that the target lacks, fills an extra column with its default, and reinterprets text in another
+//! character set. So each transaction verifies a table's shape before its first row. An empty read takes the
+//! table's metadata lock until the transaction ends, and `SHOW CREATE TABLE` is then compared with the cached
+//! shape's digest.
 //!
-//! The texts of a thousand tables cost more than their rows, and so do their locks. So where there are many that were
-//! compared before, they are taken for what they were, and the writes lock them. Before the commit the server is asked
-//! whether it opened any definition since: see [`Opened`].
+//! For many tables, that costs more than writing their rows. A transaction with many known tables therefore
+//! assumes their cached shapes, and its writes lock them. Before the commit, it checks whether the server has
+//! opened any table definition since: see [`Opened`].
 
 mod known;
 mod opened;
@@ -38,10 +38,11 @@ pub(super) use read::present_table;
 
 /// Tables that are asked for in one round trip.
 const ASKED_AT_ONCE: usize = 200;
-/// So many texts cost more than the question for what was opened.
+/// From this many tables on, reading the server's counter of opened definitions is cheaper than comparing
+/// each.
 const MANY: usize = 16;
 
-/// A table at the target.
+/// The definition of a table at the target.
 #[derive(Debug)]
 pub(super) struct Shape {
     /// Type codes and metadata are not filled in: they are the binlog's.
@@ -52,13 +53,13 @@ pub(super) struct Shape {
     pub follow_clock: Vec<String>,
     /// The name of the primary key's index. It is not `PRIMARY` where a unique key serves as the primary key.
     pub key_index: String,
-    /// Else its rows are logged by themselves, without the mark.
+    /// The rows of a nontransactional table are logged separately, without the mark.
     pub is_transactional: bool,
     definition: DefinitionDigest,
 }
 
 impl Shape {
-    /// Whether pt-online-schema-change has a copy of the table, as far as that was asked.
+    /// Whether pt-online-schema-change is copying the table. This is false if that was not checked.
     pub(super) fn is_copied(&self) -> bool {
         self.definition.is_copied
     }
@@ -68,7 +69,7 @@ impl Shape {
         self.definition.cascades
     }
 
-    /// The same table as if it had only the columns at these places, which rise.
+    /// The same table as if it had only the columns with these indexes, which must be ascending.
     pub(super) fn narrowed(&self, places: &[usize]) -> Shape {
         let mut narrow = self.of_table(&self.table.name);
         let place = |at: &u16| places.binary_search(&usize::from(*at)).ok().map(|place| place as u16);
@@ -102,14 +103,15 @@ impl Shape {
         self.matched_columns(names.map(|name| (name, KeyMatch::Whole)))
     }
 
-    /// The same of the primary key, to find a row as this table's own key hashes identify it.
+    /// Like [`Self::key_columns`], for the primary key. Rows are matched as this table's key hashes identify
+    /// them.
     pub(super) fn row_key<'a>(&self, names: impl Iterator<Item = &'a str>) -> Result<Vec<KeyColumn>, String> {
         let matching =
             |name: &str| self.table.column(name).map(|at| KeyMatch::of_row_key(&self.table.columns[at]));
         self.matched_columns(names.map(|name| (name, matching(name).unwrap_or(KeyMatch::Whole))))
     }
 
-    /// The same, where the caller says how each column is compared.
+    /// Like [`Self::key_columns`], but the caller chooses how each column is compared.
     pub(super) fn matched_columns<'a>(
         &self,
         columns: impl Iterator<Item = (&'a str, KeyMatch)>,
@@ -130,18 +132,18 @@ impl Shape {
     }
 }
 
-/// What a session knows of the shapes.
+/// One session's view of the shapes: the shared cache, and what its transaction has verified.
 #[derive(Debug, Default)]
 pub(super) struct Shapes {
     known: Arc<KnownShapes>,
     question: DefinitionQuestion,
-    /// Locked and compared in the transaction under way, or to be.
+    /// The tables that the current transaction has locked and verified, or will verify before its commit.
     proved: HashMap<TableName, Arc<Shape>>,
-    /// What the transaction took for granted.
+    /// The shapes that the transaction has assumed without comparing them.
     assumed: Assumed,
 }
 
-/// Tables with the definitions that they had when the server had opened so many.
+/// Assumed table definitions, and the server's counter when they were last verified.
 #[derive(Debug, Default)]
 struct Assumed {
     opened: Option<Opened>,
@@ -150,30 +152,31 @@ struct Assumed {
 
 impl Shapes {
     pub(super) fn new(known: Arc<KnownShapes>, options: &TargetOptions, flavour: Flavour) -> Shapes {
-        // Where rows are decided by version, each batch waits for the target's binlog, which tells of triggers.
+        // A batch that decides rows by version waits for the target's binlog, which already reveals the
+        // triggers.
         let question = DefinitionQuestion { asks_for_copy: (!options.by_version).then_some(flavour) };
         Shapes { question, ..Shapes::sharing(known) }
     }
 
-    /// Of a session that replays no rows.
+    /// For a session that applies no row events.
     pub(super) fn sharing(known: Arc<KnownShapes>) -> Shapes {
         Shapes { known, ..Shapes::default() }
     }
 
-    /// Forgets what the transaction proved: its metadata locks are gone.
+    /// Forgets what the transaction verified, because its metadata locks are released.
     pub(super) fn transaction_ended(&mut self) {
         self.proved.clear();
         self.assumed = Assumed::default();
     }
 
-    /// The same for a rollback to a savepoint, with which the locks go that were taken since then. What was assumed
-    /// before it, others may have built on.
+    /// A rollback to a savepoint releases the metadata locks that were taken after it. Assumptions are kept,
+    /// because earlier writes may rely on them.
     pub(super) fn rolled_back_to_savepoint(&mut self) {
         self.proved.clear();
     }
 
-    /// Takes tables for what they were when somebody looked last, and has the next statement prove it: a small batch
-    /// is spared a round trip. False: nothing is done, as there are too many tables, or unknown ones.
+    /// Uses the cached shapes, and defers their verification to the next statement, which saves a small batch
+    /// a round trip. Returns false and does nothing if there are too many tables, or one is not cached.
     pub(super) async fn expect(
         &mut self,
         ahead: &mut Ahead,
@@ -189,13 +192,13 @@ impl Shapes {
         true
     }
 
-    /// Forgets all that is known: something of it does not hold any more.
+    /// Clears the shared cache, because some entry is stale.
     pub(super) async fn forget(&self) {
         self.known.forget().await;
     }
 
-    /// Proves those that are not proved yet together: the round trips to a thousand tables cost more than their
-    /// rows. One that cannot be proved is left to [`Shapes::prove`], which says why.
+    /// Verifies all unverified tables together, because a round trip for each would cost more than their
+    /// rows. A table that fails is left to [`Shapes::prove`], which reports the reason.
     pub(super) async fn prove_all(
         &mut self,
         conn: &mut Conn,
@@ -212,12 +215,12 @@ impl Shapes {
         };
         match proved {
             Err(StepFailure::Refused { .. }) => Ok(()),
-            // Otherwise the transaction is gone, or the session.
+            // Any other failure has ended the transaction or the session.
             other => other,
         }
     }
 
-    /// The table's shape, which stays so until the end of the transaction.
+    /// Verifies and returns the table's shape, which cannot change until the transaction ends.
     pub(super) async fn prove(
         &mut self,
         conn: &mut Conn,
@@ -231,12 +234,12 @@ impl Shapes {
         Ok(Arc::clone(&self.proved[table]))
     }
 
-    /// The shape of a table that the transaction has proved.
+    /// Returns the shape of a table that the transaction has already verified.
     pub(super) fn proved(&self, table: &TableName) -> &Shape {
         &self.proved[table]
     }
 
-    /// Takes the tables for what they were, if all were compared when the server had opened as much.
+    /// Assumes the cached shapes, if all were verified at the same value of the server's counter.
     async fn assume(&mut self, tables: &[&TableName]) -> bool {
         let Some((opened, shapes)) = self.known.compared_together(tables).await else { return false };
         if self.assumed.opened.is_some_and(|before| before != opened) {
@@ -248,7 +251,7 @@ impl Shapes {
         true
     }
 
-    /// Proves what was assumed, now that the transaction has locked all the tables that it used.
+    /// Verifies the assumed shapes, now that the transaction has locked all the tables that it used.
     ///
     /// # Errors
     /// As [`Shapes::compare_assumed`].
@@ -269,10 +272,10 @@ impl Shapes {
         Ok(())
     }
 
-    /// Proves what was assumed, be the tables locked or not.
+    /// Compares the assumed shapes with the server's, whether or not the tables are locked yet.
     ///
     /// # Errors
-    /// `Reshaped`: one is another than it was taken for, or gone.
+    /// `Reshaped` if a table was altered or dropped.
     pub(super) async fn compare_assumed(
         &mut self,
         conn: &mut Conn,
@@ -291,7 +294,8 @@ impl Shapes {
         }
     }
 
-    /// Locks all, and compares only those whose definition may have changed since somebody compared it.
+    /// Locks all tables, and compares only those whose definition may have changed since it was last
+    /// verified.
     async fn prove_many(
         &mut self,
         conn: &mut Conn,
@@ -303,7 +307,7 @@ impl Shapes {
             return Ok(());
         }
         let failed = |error| options.failure(&error, "locking table definitions");
-        // Those that nobody knows are to be compared in any case, and locked for it.
+        // Tables that are not cached must be compared anyway, which also locks them.
         let (seen, new) = self.known.parted(tables).await;
         self.compare(conn, ahead, options, &new).await?;
         for some in seen.chunks(ASKED_AT_ONCE) {
@@ -321,7 +325,7 @@ impl Shapes {
         Ok(())
     }
 
-    /// Locks the tables, and compares the text of each with the one that its shape was read under.
+    /// Locks the tables, and compares each one's definition with the digest of its cached shape.
     async fn compare(
         &mut self,
         conn: &mut Conn,

@@ -1,9 +1,8 @@
-//! The text of the statements that find and write rows by key.
+//! Builds the SQL statements that find and write rows by key.
 //!
-//! Keys go into a derived list that is joined to the table in the order written (`STRAIGHT_JOIN`),
-//! so that each is one look-up in the index: a long `IN` list becomes a scan that waits for rows
-//! nobody named. (MariaDB 10.11 says `eq_ref` for keys of every type.) `VALUES` is parsed about
-//! three times as fast as a chain of `UNION ALL`.
+//! Keys are listed in a derived table, which is joined to the table with `STRAIGHT_JOIN`, so that each key is
+//! one index lookup (`eq_ref` on MariaDB 10.11, for every key type). A long `IN` list would become a scan
+//! that waits for unrelated rows. `VALUES` is parsed about three times as fast as a chain of `UNION ALL`.
 
 use std::fmt::Write as _;
 
@@ -23,8 +22,8 @@ pub(super) struct KeyColumn {
     pub name: String,
     /// Collation of a character column; the list's values are compared in it.
     pub collation: Option<String>,
-    /// The type, if it is DATE or DATETIME; the list's values are compared in it. As a text, a day that
-    /// its month has not is not looked for in the index, whatever `sql_mode` allows.
+    /// The column's type, if it is DATE or DATETIME. Listed values are cast to it, because an invalid date in
+    /// a string is not looked up in the index, whatever `sql_mode` allows.
     pub date: Option<String>,
     pub matching: KeyMatch,
 }
@@ -35,7 +34,7 @@ impl KeyColumn {
         self.compared("", &format!("k.k{number}")).value
     }
 
-    /// With a value as SQL. `alias` goes before the column's name.
+    /// Pairs this column with a value in SQL. `alias` goes before the column's name.
     fn compared(&self, alias: &str, value: &str) -> KeyComparison {
         let value = match (&self.collation, &self.date) {
             // Two columns of different collations cannot be compared without it.
@@ -84,7 +83,7 @@ fn matches(key: &[KeyColumn]) -> String {
     all_match(&comparisons(key, "t.", &listed))
 }
 
-/// Locks the rows with these keys and answers the number of each that is there.
+/// Locks the rows with these keys, and selects the list index of each one that exists.
 pub(super) fn lock(dialect: Dialect, table: &TableName, key: &[KeyColumn], rows: LiteralRows<'_>) -> String {
     select(dialect, "k.i", table, key, rows)
 }
@@ -101,7 +100,7 @@ pub(super) fn select(
     read(dialect, what, table, key, rows) + " FOR UPDATE"
 }
 
-/// The same without locks.
+/// Like [`select`], without locks.
 pub(super) fn read(
     dialect: Dialect,
     what: &str,
@@ -171,7 +170,7 @@ pub(super) fn insert(table: &TableName, columns: &[String], rows: LiteralRows<'_
     put("INSERT", table, columns, rows)
 }
 
-/// The same in the place of all rows that have one of their keys.
+/// Like [`insert`], but replaces all rows that share a unique value with them.
 pub(super) fn replace(table: &TableName, columns: &[String], rows: LiteralRows<'_>) -> String {
     put("REPLACE", table, columns, rows)
 }

@@ -1,4 +1,4 @@
-//! The session in which a source's statements are run, and `weft.ddl`, which says what became of each.
+//! Runs replicated DDL statements at the target, and records the outcome of each in `weft.ddl`.
 
 mod session_settings;
 
@@ -32,8 +32,8 @@ use crate::identify::no_binlog;
 use crate::objects::{self, ObjectsError};
 use crate::schema::statement_lock;
 
-/// A node that hangs keeps the table's lock for a minute; and a statement that waits for the table stops every
-/// reader behind it.
+/// A node that hangs keeps the table's lock for at most a minute. The lock wait is short, because a waiting
+/// DDL statement blocks every reader that comes after it.
 const TIMEOUTS: &str = "SET SESSION wait_timeout = 60, lock_wait_timeout = 2";
 /// Longer than any channel can be held or rewound: MySQL keeps its binlogs for 30 days.
 const KEPT_DAYS: u32 = 400;
@@ -55,7 +55,7 @@ pub(super) async fn open(
     recover::refuse_read_only(&mut conn, &options).await?;
     let failed = |error| TargetError::from(options.failure(&error, "opening a session for statements"));
     conn.query_drop(TIMEOUTS).await.map_err(failed)?;
-    // The session of the statement before may be closing.
+    // The previous statement's session may still be closing.
     let taken: Option<Option<u8>> =
         conn.exec_first("SELECT GET_LOCK(?, 1)", (statement_lock(table),)).await.map_err(failed)?;
     Ok((taken.flatten() == Some(1)).then_some(DdlSession { conn, options, reservation: None }))
@@ -182,7 +182,8 @@ impl DdlSession {
         })
     }
 
-    /// The likeliest to hold a table: no server says whose lock it is without a plugin or instruments that are off.
+    /// Describes the oldest open transaction, which most likely blocks the table. Servers name a metadata
+    /// lock's holder only with a plugin or instruments that are off by default.
     async fn oldest_transaction(&mut self) -> String {
         let oldest = "SELECT trx_mysql_thread_id, CAST(trx_started AS CHAR) FROM information_schema.INNODB_TRX WHERE \
                       trx_mysql_thread_id > 0 ORDER BY trx_started LIMIT 1";
@@ -344,7 +345,8 @@ impl StatementSession for DdlSession {
             let trim = format!(
                 "DELETE FROM weft.ddl WHERE at < NOW() - INTERVAL {KEPT_DAYS} DAY ORDER BY at LIMIT 10"
             );
-            // The server ends a session that was merely closed in its own time, and the next statement would wait.
+            // The lock is released explicitly, because the server may take a while to end a closed session,
+            // and the next statement would wait.
             self.conn
                 .query_drop(format!("{trim}; DO RELEASE_ALL_LOCKS()"))
                 .await

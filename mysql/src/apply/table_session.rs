@@ -1,16 +1,15 @@
-//! A session of a repair or a copy.
+//! The session with which copies, repairs and continuous comparison work on an instance's tables.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `packed` | a table whose rows are read with SELECT and become events |
-//! | `restate` | logs rows as they are |
-//! | `inspect` | which tables there are, and what a copy must know of them |
-//! | `create` | makes tables, and sets them aside |
-//! | `chunks` | reads a table in the order of its key |
-//! | `snapshot` | reads a table without a key |
-//! | `jobs` | `weft.copy` |
-//! | `port` | the session as the copier's port |
-//! | `rounds` | `weft.verify` |
+//! | `inspect` | Lists tables, and reads what a copy must know about them. |
+//! | `create` | Creates tables, and renames old ones out of the way. |
+//! | `chunks` | Reads a table in primary key order. |
+//! | `snapshot` | Reads a table that has no key. |
+//! | `jobs` | Stores copy jobs in `weft.copy`. |
+//! | `port` | Implements the copier's port. |
+//! | `restate` | Logs the current rows again, for a repair. |
+//! | `rounds` | Stores the progress of comparisons in `weft.verify`. |
 
 mod chunks;
 mod create;
@@ -42,23 +41,24 @@ use crate::identify::no_binlog;
 /// ER_BAD_DB_ERROR and ER_NO_SUCH_TABLE.
 const MISSING: [u16; 2] = [1049, 1146];
 
-/// Dropping it rolls back what is not committed.
+/// A session for copying or repairing tables. Dropping it rolls back its open transaction.
 pub struct TableSession {
     conn: Conn,
     options: TargetOptions,
     head: MapHead,
     shapes: Shapes,
-    /// What was read last.
+    /// The table that was read last.
     table: Option<Arc<PackedTable>>,
 }
 
 impl TableSession {
     /// # Errors
-    /// Here and below: the server does not answer or refuses, or a value cannot be packed.
+    /// This and the following methods fail if the server does not respond, rejects a statement, or returns a
+    /// value that cannot be encoded.
     pub async fn open(endpoint: Endpoint, instance: &str) -> Result<TableSession, TargetError> {
         let mut conn = connect(&endpoint, SessionRole::Apply).await?;
         let options = TargetOptions::new(endpoint, instance, "", "");
-        // Applications wait for the rows that it holds already.
+        // Lock waits are short, because applications wait for the rows that this session has already locked.
         let settings =
             "SET SESSION innodb_lock_wait_timeout = 1, lock_wait_timeout = 1, sql_quote_show_create = 1";
         conn.query_drop(settings).await.map_err(|error| failed(&options, &error))?;
@@ -104,7 +104,7 @@ impl TableSession {
         self.run("ROLLBACK; USE weft; START TRANSACTION").await
     }
 
-    /// The table as it is, and stays until the transaction ends.
+    /// Locks the table's definition until the transaction ends, and returns its layout.
     async fn packed(&mut self, name: &TableName) -> Result<Arc<PackedTable>, StepFailure> {
         let TableSession { conn, options, .. } = self;
         let shape = self.shapes.prove(conn, &mut Ahead::default(), options, name).await?;
@@ -115,7 +115,7 @@ impl TableSession {
         Ok(self.table.insert(table).clone())
     }
 
-    /// The first row that a query answers.
+    /// Returns the first row of a query.
     async fn first<T: RowAnswer>(&mut self, sql: &str) -> Result<Option<T>, TargetError> {
         self.conn.query_first(sql).await.map_err(|error| failed(&self.options, &error))
     }

@@ -1,4 +1,5 @@
-//! What is there of what a statement of the source takes away: it is no matter where there is nothing.
+//! Checks whether the target has the tables or rows that a destructive statement of the source removes, and
+//! counts them. If it has none, the statement is harmless.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::connect::{SessionRole, connect};
 
-/// A table with many deleted rows may take long to say that it has none.
+/// Finding that a table is empty can be slow if it has many deleted rows.
 const LOOK_MAX: Duration = Duration::from_secs(10);
 
 /// See [`weft_actors::ports::Target::has_any`].

@@ -1,4 +1,5 @@
-//! Values out of row images and answers; one that cannot be read fails the step.
+//! Decodes values from row images and query results, and converts them to SQL literals. An unreadable value
+//! fails the step.
 
 use weft_core::binlog::image::Values;
 use weft_core::binlog::value::Value;
@@ -38,7 +39,7 @@ pub(super) fn literal(
     Ok(text)
 }
 
-/// Why a row cannot go by SQL.
+/// The failure for a row that cannot be written as SQL.
 pub(super) fn no_literal(options: &TargetOptions, table: &TableVersion, error: &LiteralError) -> StepFailure {
     let reason = StopCode::TableDiffers.because(format!(
         "a row of {} cannot be written as SQL at {}: {error}. Give the table the same definition at both \
@@ -49,10 +50,10 @@ pub(super) fn no_literal(options: &TargetOptions, table: &TableVersion, error: &
     StepFailure::does_not_fit(reason.about([&table.name]))
 }
 
-/// The number that a list's row got, which the statement selects first.
+/// Returns the row's index in the statement's key list, which is selected as the first column.
 ///
 /// # Errors
-/// The server was given `count` numbers, and answers with none of them.
+/// The index is missing, or is not below `count`.
 pub(super) fn row_number(
     options: &TargetOptions,
     row: &mysql_async::Row,
@@ -67,13 +68,14 @@ pub(super) fn row_number(
     })
 }
 
-/// The values of an answer in text form, from this column on; None: NULL.
+/// Returns a result row's values in text form, from the column `from` on. `None` is NULL.
 pub(super) fn printed_values(row: mysql_async::Row, from: usize) -> Vec<Option<Vec<u8>>> {
     let bytes = |value| if let mysql_async::Value::Bytes(bytes) = value { Some(bytes) } else { None };
     row.unwrap().into_iter().skip(from).map(bytes).collect()
 }
 
-/// The literal by which the target finds a row's value at this place; `fit` is that of its column there.
+/// Returns the literal by which the target finds the value at index `at`. `fit` converts it to the target's
+/// column.
 pub(super) fn key_literal(
     options: &TargetOptions,
     table: &TableVersion,

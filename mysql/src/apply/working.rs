@@ -1,8 +1,8 @@
-//! Whether a server that does not answer still works for us.
+//! A watchdog that distinguishes a slow statement from a lost session.
 //!
-//! No time is long enough for a statement: thousands of tables, a slow disk, a rollback. So the server is asked, on a
-//! connection of its own, what the session does. One that nobody can say anything good of for a while is lost: the peer
-//! died or froze, or the line between was cut without a word.
+//! No fixed timeout suits all statements, because thousands of tables, a slow disk or a rollback can take any
+//! time. So a separate connection checks the session in the process list. A session that shows no activity
+//! for a while is considered lost: the server died or froze, or the network failed silently.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -17,13 +17,13 @@ use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::connect::{SessionRole, connect};
 
-/// Looks in the time within which a dead peer is to be noticed.
+/// The number of checks within `silence_max`.
 const LOOKS: u32 = 4;
 
-/// Waits for the answer of the session with this connection id, for as long as the server works for it.
+/// Waits for the result of the session with this connection id, for as long as the server is working on it.
 ///
 /// # Errors
-/// That of the answer; `Lost` once nothing was seen of its work for the options' `silence_max`.
+/// The session's own error, or `Lost` once it has shown no activity for `silence_max`.
 pub(super) async fn answered<T, E: From<StepFailure>>(
     options: &TargetOptions,
     id: u64,
@@ -54,7 +54,7 @@ pub(super) async fn answered<T, E: From<StepFailure>>(
     }
 }
 
-/// Does all the work of a session, for as long as it is [`answered`].
+/// Runs `work` on the session, under the watchdog of [`answered`].
 pub(super) async fn watched<T, F: Future<Output = Result<T, TargetError>>>(
     options: &TargetOptions,
     conn: Conn,
@@ -63,11 +63,12 @@ pub(super) async fn watched<T, F: Future<Output = Result<T, TargetError>>>(
     answered(options, u64::from(conn.id()), work(conn)).await
 }
 
-/// How long the session has waited for our next statement; zero while the server works for it. None: nobody can say.
+/// Returns how long the session has been idle, which is zero while it runs a statement. Returns `None` if
+/// that cannot be determined.
 async fn idle_for(options: &TargetOptions, id: u64) -> Option<Duration> {
     let mut conn = connect(&options.endpoint, SessionRole::Control).await.ok()?;
     let idle = look_at(&mut conn, id).await;
-    // The answer is there; how the connection ends does not change it.
+    // The result is complete, so an error in disconnecting does not matter.
     let _ = conn.disconnect().await;
     idle
 }
@@ -78,7 +79,7 @@ async fn look_at(conn: &mut Conn, id: u64) -> Option<Duration> {
     let command: String = own.get_opt("Command")?.ok()?;
     match command.as_str() {
         "Sleep" => own.get_opt("Time")?.ok().map(Duration::from_secs),
-        // It is being killed, and rolls back: nothing is to be had from it any more.
+        // The session is being killed and rolled back, so it will return no result.
         "Killed" => None,
         _ => Some(Duration::ZERO),
     }

@@ -1,5 +1,7 @@
-//! The text that a server gives for a table's definition: it says all of the columns and keys, so whoever knows one
-//! table knows every other one with the same text.
+//! Reads `SHOW CREATE TABLE`, and computes a digest of its output.
+//!
+//! The output fully describes the columns and keys. So the digest detects an altered table, and tables with
+//! equal digests can share one cached definition.
 
 use mysql_async::{Error, Row};
 use weft_core::cascade;
@@ -10,18 +12,18 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::ask::Ask;
 use crate::conn::Conn;
 
-/// Digest of a base table's definition, but for its name and the counter that every insert moves.
+/// A digest of a base table's definition, without its name and its `AUTO_INCREMENT` counter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct DefinitionDigest {
     pub(crate) digest: u128,
-    /// The table is being copied into a new one, as far as that was asked.
+    /// pt-online-schema-change is copying the table. This is false if that was not checked.
     pub(crate) is_copied: bool,
     /// The [digest](cascade::digest) of its cascading foreign keys.
     pub(crate) cascades: u64,
 }
 
 impl DefinitionDigest {
-    /// Of what `SHOW CREATE TABLE` answers; None: it is no base table.
+    /// Computes the digest of the output of `SHOW CREATE TABLE`. Returns `None` if that is not a base table.
     pub(crate) fn of(create: &str) -> Option<DefinitionDigest> {
         let printed = PrintedTable::read(create);
         let keys =
@@ -34,10 +36,10 @@ impl DefinitionDigest {
         Some(DefinitionDigest { digest, is_copied: false, cascades: cascade::digest(&keys) })
     }
 
-    /// Asks for the table's definition; None: there is no such table, or none that the account may see.
+    /// Returns `None` if the table does not exist, or the account cannot see it.
     ///
     /// # Errors
-    /// The server does not answer.
+    /// The server does not respond.
     pub(crate) async fn read(conn: &mut Conn, table: &TableName) -> Result<Option<DefinitionDigest>, Error> {
         Ok(text(conn, table).await?.and_then(|create| DefinitionDigest::of(&create)))
     }
@@ -49,11 +51,12 @@ impl std::fmt::Display for DefinitionDigest {
     }
 }
 
-/// None: there is no such table, or none that the account may see.
+/// Returns the output of `SHOW CREATE TABLE`, or `None` if the table does not exist or the account cannot see
+/// it.
 pub(crate) async fn text(conn: &mut Conn, table: &TableName) -> Result<Option<String>, Error> {
     /// ER_BAD_DB_ERROR, ER_TABLEACCESS_DENIED_ERROR and ER_NO_SUCH_TABLE.
     const NOT_THERE: [u16; 3] = [1049, 1142, 1146];
-    // A view's answer has more columns.
+    // The result for a view has more columns.
     let asked: Result<Option<Row>, Error> = conn.query_first(show(table)).await;
     match asked {
         Ok(answer) => Ok(answer.as_ref().and_then(text_in)),
@@ -62,7 +65,8 @@ pub(crate) async fn text(conn: &mut Conn, table: &TableName) -> Result<Option<St
     }
 }
 
-/// The definition in an answer to [`show`]. MariaDB prints the defaults of binary columns as the bytes that they are.
+/// Extracts the definition from a result of [`show`]. It may not be UTF-8, because MariaDB prints binary
+/// defaults as raw bytes.
 pub(crate) fn text_in(answer: &Row) -> Option<String> {
     let bytes: Vec<u8> = answer.get_opt(1)?.ok()?;
     Some(
@@ -71,12 +75,13 @@ pub(crate) fn text_in(answer: &Row) -> Option<String> {
     )
 }
 
-/// Whether a key of the table is over periods that must not overlap: rows of different values are in each other's way
-/// there. `key_types` are the types of the columns of each unique key; only the definition's text tells such a key from
-/// one over two times, and is not asked for where there is none.
+/// Whether the table has a `WITHOUT OVERLAPS` key, in which rows with different values can collide.
+///
+/// `key_types` are the column types of each unique key. Only `SHOW CREATE TABLE` distinguishes such a key
+/// from an ordinary one, so it is run only if some key has two date or time columns.
 ///
 /// # Errors
-/// The server does not answer.
+/// The server does not respond.
 pub async fn forbids_overlaps<'a>(
     conn: &mut Conn,
     table: &TableName,
@@ -93,7 +98,6 @@ fn has_key_over_periods(create: &str) -> bool {
     PrintedTable::read(create).is_some_and(|table| table.has_key_over_periods())
 }
 
-/// The question for a table's definition.
 pub(crate) fn show(table: &TableName) -> String {
     format!("SHOW CREATE TABLE {}", table.quoted())
 }

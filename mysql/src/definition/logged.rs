@@ -1,8 +1,10 @@
-//! Columns and unique keys of tables as the binlog has them, at whichever end of a channel.
+//! Describes a table's columns and unique keys as they appear in row events. Both capture and the applier use
+//! this.
 //!
-//! `information_schema` tells them, but for columns that MariaDB adds by itself and shows to nobody
-//! ([`weft_core::catalog::system`]); row images have these too, behind all others. Seen on MariaDB 10.11 and 11.8: first
-//! the period of a versioned table that names no columns for it, then a hash for each unique key `USING HASH`.
+//! `information_schema` omits the hidden columns that MariaDB adds by itself
+//! ([`weft_core::catalog::system`]), but row images have them after all other columns. On MariaDB 10.11 and
+//! 11.8, the implicit period of a system-versioned table comes first, followed by one hash column for each
+//! unique key `USING HASH`.
 
 use std::collections::BTreeMap;
 
@@ -24,10 +26,10 @@ use crate::conn::Conn;
 /// Collation id of binary strings.
 const BINARY: u16 = 63;
 
-/// A table as it stands.
+/// A table's current definition, including its hidden columns.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(crate) struct LoggedTable {
-    /// None: there is no such table.
+    /// Empty if the table does not exist.
     pub columns: Vec<ColumnFacts>,
     /// Names of the columns' collations; None where a column has no characters.
     pub collations: Vec<Option<String>>,
@@ -39,7 +41,7 @@ pub(crate) struct LoggedTable {
     pub primary_key: Vec<u16>,
     /// See [`TableDefinition::key_index`].
     pub key_index: String,
-    /// By name, with the primary key if it has a prefix. One on an expression has no parts.
+    /// Sorted by name. Includes the primary key if that has a prefix. A key on an expression has no parts.
     pub unique_keys: Vec<UniqueKey>,
     pub engine: String,
 }
@@ -72,9 +74,9 @@ pub(crate) async fn read(
 /// Which columns that the server fills in are in the binlog.
 #[derive(Debug, Clone, Copy)]
 struct Logged {
-    /// Keys `USING HASH` have a column.
+    /// Each key `USING HASH` has a hidden column.
     hashes: bool,
-    /// Those with an expression, whatever becomes of the row.
+    /// Generated columns are logged in updates and deletes too.
     generated: bool,
 }
 
@@ -99,7 +101,8 @@ fn as_logged(table: &TableDefinition, ids: &CollationIds, logged: Logged) -> Log
             read.unique_keys.push(unique);
         }
     }
-    // The server does not say in which order keys were made; by the bytes of names, it is the same everywhere.
+    // The server does not report the order in which keys were created. Sorting by bytes gives the same order
+    // everywhere.
     read.unique_keys.sort_by(|a, b| a.server_name().cmp(b.server_name()));
     if !table.columns.is_empty() {
         read.add_hidden(table, logged);
@@ -107,13 +110,14 @@ fn as_logged(table: &TableDefinition, ids: &CollationIds, logged: Logged) -> Log
     read
 }
 
-/// None: row images do not hold what the server compares.
+/// Returns `None` if row images do not contain the values that the key compares.
 fn key_parts(table: &TableDefinition, key: &KeyDefinition, logged: Logged) -> Option<Vec<IndexPart>> {
     let mut parts = Vec::new();
     for KeyPart { column, prefix } in &key.parts {
         let name = column.as_ref()?;
         let (column, at) = table.columns.iter().zip(0..).find(|(column, _)| column.name == *name)?;
-        // The server adds it to each key of a versioned table, where rows of the past lie beside the present one.
+        // The server adds the period's end to each key of a versioned table, because history rows are stored
+        // beside the current one.
         if column.period == Some(PeriodBound::End) {
             continue;
         }
@@ -264,7 +268,7 @@ mod tests {
         assert_eq!(keys, [("PRIMARY", prefix_of(0)), ("begin", prefix_of(1)), ("mixed", Vec::new())]);
     }
 
-    /// Updates have no value that it could be weighed by.
+    /// Row images of updates lack the value, so no collation key can be computed from it.
     #[test]
     fn a_key_over_a_column_that_is_left_out_is_there_without_columns() {
         let own = columns(&[("id", "int(11)"), ("twice", "int(11) GENERATED")]);

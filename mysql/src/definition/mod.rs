@@ -1,16 +1,18 @@
-//! The one reader of table definitions, for capture, apply, `weft check` and `weft verify`.
+//! Reads table definitions from `information_schema`, for capture, the applier, `weft check` and `weft
+//! verify`.
 //!
-//! An [`Aspect`] of the tables in a [`Scope`] costs one query, however many they are. [`Definitions::read`] asks a
-//! server; whoever reaches it another way sends [`Aspect::query`] there and gives the rows to [`Definitions::add`].
-//! It ends with [`Definitions::promote_keys`].
+//! Each [`Aspect`] of the tables in a [`Scope`] costs one query, however many tables there are.
+//! [`Definitions::read`] queries a server directly. A caller that reaches the server in another way runs
+//! [`Aspect::query`] there, passes the rows to [`Definitions::add`], and finally calls
+//! [`Definitions::promote_keys`].
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `query` | what `information_schema` is asked |
-//! | `parse` | its rows as definitions |
-//! | `promoted` | the unique key that serves as the primary key |
-//! | `logged` | a table as the binlog has it, hidden columns included |
-//! | `create_table` | what only `SHOW CREATE TABLE` tells |
+//! | `query` | Builds the queries. |
+//! | `parse` | Converts their rows to definitions. |
+//! | `promoted` | Finds the unique key that serves as the primary key. |
+//! | `logged` | Describes a table as row events have it, including hidden columns. |
+//! | `create_table` | Reads what only `SHOW CREATE TABLE` shows. |
 
 pub mod create_table;
 pub(crate) mod logged;
@@ -33,10 +35,11 @@ pub use query::{Aspect, DefinitionQuery, Scope};
 pub struct Definitions(BTreeMap<TableName, TableDefinition>);
 
 impl Definitions {
-    /// Reads the aspects one after the other: a table that is altered meanwhile may be in two states.
+    /// Reads the aspects one after the other, so they may be inconsistent for a table that is altered
+    /// meanwhile.
     ///
     /// # Errors
-    /// The server does not answer, or not as expected.
+    /// The server does not respond, or returns an unexpected result.
     pub async fn read(conn: &mut Conn, scope: Scope<'_>, aspects: &[Aspect]) -> Result<Definitions, Error> {
         let mut definitions = Definitions::default();
         for aspect in aspects {
@@ -60,14 +63,15 @@ impl Definitions {
         self.0.get(name)
     }
 
-    /// The table that the server gave when it was asked for this name, whose case it may ignore. Empty if it gave none.
+    /// Returns the table with this name, or else one whose name differs only in case, or else an empty
+    /// definition.
     pub fn asked_as(&self, name: &TableName) -> TableDefinition {
         let lower = |name: &TableName| (name.schema.to_lowercase(), name.table.to_lowercase());
         let in_any_case = || self.0.iter().find(|(own, _)| lower(own) == lower(name)).map(|(_, table)| table);
         self.get(name).or_else(in_any_case).cloned().unwrap_or_default()
     }
 
-    /// Those of which anything was read, by name.
+    /// All tables for which anything was read, sorted by name.
     pub fn tables(&self) -> impl Iterator<Item = (&TableName, &TableDefinition)> {
         self.0.iter()
     }
@@ -89,21 +93,23 @@ pub async fn transactional_engines(conn: &mut Conn) -> Result<Vec<String>, Error
 /// A table as the server shows it to this account. Each field is one [`Aspect`], and empty unless that was read.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TableDefinition {
-    /// None for views, which have no rows, and for sequences, which give out the values of their own instance.
+    /// `None` for views, which have no rows, and for sequences, whose values are local to each instance.
     pub storage: Option<TableStorage>,
     /// In ordinal order.
     pub columns: Vec<ColumnDefinition>,
-    /// The primary key among them. By name, as the server sorts.
+    /// Includes the primary key. Sorted by name, in the server's collation.
     pub unique_keys: Vec<KeyDefinition>,
-    /// The server's name for the unique key that serves as the primary key, and is called `PRIMARY` among those.
+    /// The real name of the unique key that serves as the primary key. In `unique_keys` it is called
+    /// `PRIMARY`.
     pub promoted_key: Option<String>,
-    /// Foreign keys. By name, as the server sorts.
+    /// The foreign keys, sorted by name in the server's collation.
     pub references: Vec<Reference>,
     pub triggers: Vec<String>,
 }
 
 impl TableDefinition {
-    /// The columns without those of a versioned table's period: each instance keeps the past of its own rows.
+    /// The columns, except the period columns of a system-versioned table. Each instance keeps its own row
+    /// history.
     pub fn data_columns(&self) -> impl Iterator<Item = &ColumnDefinition> {
         self.columns.iter().filter(|column| column.period.is_none())
     }
@@ -124,7 +130,7 @@ impl TableDefinition {
     }
 }
 
-/// How a base table keeps its rows.
+/// How a base table is stored.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TableStorage {
     /// Empty where the server cannot open the table.
@@ -140,9 +146,9 @@ pub struct ColumnDefinition {
     pub column_type: String,
     /// For example `varchar`.
     pub data_type: String,
-    /// None: it has no characters.
+    /// `None` if it is not a character column.
     pub collation: Option<String>,
-    /// As the flavour writes it.
+    /// The default, as the server's flavour prints it.
     pub default: Option<String>,
     pub nullable: bool,
     pub auto_increment: bool,
@@ -150,11 +156,11 @@ pub struct ColumnDefinition {
     pub follows_clock: bool,
     pub generated: bool,
     pub period: Option<PeriodBound>,
-    /// In the declared one, or in the unique key that serves as one.
+    /// The column is in the declared primary key, or in the unique key that serves as one.
     pub is_in_primary_key: bool,
 }
 
-/// What a column is in the period of a versioned table.
+/// The role of a column in the period of a system-versioned table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PeriodBound {
     Start,
@@ -172,9 +178,9 @@ pub struct KeyDefinition {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyPart {
-    /// None: an expression.
+    /// `None` if the key part is an expression.
     pub column: Option<String>,
-    /// Only so many characters are in the key, or bytes of a binary string.
+    /// The prefix length, in characters, or in bytes for a binary string.
     pub prefix: Option<u32>,
 }
 

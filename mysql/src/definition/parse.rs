@@ -1,4 +1,4 @@
-//! Rows of `information_schema` as definitions.
+//! Converts the rows of the `information_schema` queries to table definitions.
 
 use weft_core::tables::TableName;
 
@@ -7,10 +7,10 @@ use super::{ColumnDefinition, Definitions, KeyDefinition, KeyPart, PeriodBound, 
 use crate::ask::{TextRow, Unexpected};
 
 impl Definitions {
-    /// Takes in the answer to `query`. Rows of different tables may be mixed.
+    /// Adds the result of `query`. Rows of different tables may be interleaved.
     ///
     /// # Errors
-    /// A row is not what the query asks for.
+    /// A row does not have the columns that the query selects.
     pub fn add(&mut self, query: &DefinitionQuery<'_>, rows: Vec<TextRow>) -> Result<(), Unexpected> {
         let added = rows.into_iter().try_for_each(|row| self.add_row(query.aspect, Fields { row, taken: 0 }));
         added.map_err(|answer| Unexpected::new(answer, &query.sql))
@@ -69,7 +69,7 @@ fn column(fields: &mut Fields) -> Result<ColumnDefinition, String> {
     })
 }
 
-/// A row, taken from left to right. An error says what it has instead.
+/// Reads a row's columns from left to right. An error describes the unexpected content.
 struct Fields {
     row: TextRow,
     taken: usize,

@@ -1,18 +1,19 @@
-//! What `information_schema` is asked.
+//! Builds the `information_schema` queries that read table definitions.
 //!
-//! Each query is one `SELECT` of texts and numbers, which is all that a node runs for another. None has a join, for
-//! which MariaDB would open every table.
+//! Each query is a single `SELECT` of strings and numbers, because a node runs nothing else on behalf of
+//! another. No query has a join, for which MariaDB would open every table.
 
 use weft_core::tables::{INTERNAL_SCHEMAS, TableName};
 
 use crate::dialect::Dialect;
 
-/// Which tables are asked for.
+/// The tables that a query covers.
 #[derive(Debug, Clone, Copy)]
 pub enum Scope<'a> {
     /// All but those of the server's and Weft's own schemas.
     All,
-    /// At least one. Better many at once, as MariaDB lists all tables of the schema for each query.
+    /// One or more tables of a schema. Pass many at once, because MariaDB lists the whole schema for each
+    /// query.
     Tables {
         schema: &'a str,
         names: &'a [&'a str],
@@ -20,7 +21,8 @@ pub enum Scope<'a> {
     Table(&'a TableName),
 }
 
-/// What is asked of them: the field of that name in [`TableDefinition`](super::TableDefinition).
+/// The part of the definitions that a query reads. Each variant fills the field of that name in
+/// [`TableDefinition`](super::TableDefinition).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Aspect {
     Storage,
@@ -35,7 +37,7 @@ pub enum Aspect {
 pub struct DefinitionQuery<'a> {
     pub(super) aspect: Aspect,
     pub sql: String,
-    /// Of its question marks.
+    /// The values of the query's parameters.
     pub values: Vec<&'a str>,
 }
 
@@ -77,11 +79,12 @@ impl Aspect {
 }
 
 impl<'a> Scope<'a> {
-    /// The condition on these two columns, and the values of its question marks.
+    /// Returns the condition on these two columns, and the values of its parameters.
     fn condition(self, schema_column: &str, table_column: &str) -> (String, Vec<&'a str>) {
         match self {
             Scope::All => {
-                // MariaDB would take a user's schema `Sys` for its own.
+                // Compares bytes, because MariaDB would otherwise confuse a user's schema `Sys` with its own
+                // `sys`.
                 let internal = INTERNAL_SCHEMAS.join("', '");
                 (format!("CAST({schema_column} AS BINARY) NOT IN ('{internal}')"), Vec::new())
             }

@@ -1,4 +1,4 @@
-//! What an account needs to see stored objects, and to create them for other definers.
+//! Works out which privileges an account lacks to see stored objects, or to create them for other definers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,12 +11,12 @@ use crate::grants::Grants;
 
 const EVERYWHERE: &str = "*.*";
 
-/// Privileges, by what they are granted on.
+/// Missing privileges, by the object on which they must be granted.
 #[derive(Debug, Default)]
 pub struct LackingPrivileges(BTreeMap<String, BTreeSet<&'static str>>);
 
 impl LackingPrivileges {
-    /// The `GRANT` statements; None: nothing is lacking.
+    /// Returns the `GRANT` statements, or `None` if no privilege is missing.
     pub fn statements(&self, grants: &Grants) -> Option<String> {
         let grant = |(on, privileges): (&String, &BTreeSet<&str>)| {
             let privileges: Vec<&str> = privileges.iter().copied().collect();
@@ -56,7 +56,7 @@ pub fn lacking_to_read(dialect: Dialect, grants: &Grants, objects: &[StoredObjec
     lacking
 }
 
-/// Includes what it takes to read them.
+/// Includes the privileges needed to read the objects.
 pub fn lacking_to_create(dialect: Dialect, grants: &Grants, objects: &[StoredObject]) -> LackingPrivileges {
     let mut lacking = lacking_to_read(dialect, grants, objects);
     for StoredObject { kind, name } in objects {

@@ -15,7 +15,7 @@ const OF_ALL: [DefinitionPart; 2] = [("definer", "DEFINER"), ("collation", "COLL
 const OF_VIEW: [DefinitionPart; 3] =
     [("query", "VIEW_DEFINITION"), ("check option", "CHECK_OPTION"), ("security", "SECURITY_TYPE")];
 const OF_MARIADB_VIEW: DefinitionPart = ("algorithm", "ALGORITHM");
-/// MariaDB has them in the query.
+/// MariaDB includes the column names in the view's query instead.
 const OF_MYSQL_VIEW: DefinitionPart = (
     "columns",
     "(SELECT GROUP_CONCAT(c.COLUMN_NAME ORDER BY c.ORDINAL_POSITION) FROM information_schema.COLUMNS c WHERE \
@@ -29,7 +29,7 @@ const OF_ROUTINE: [DefinitionPart; 6] = [
     ("comment", "ROUTINE_COMMENT"),
     ("sql_mode", "SQL_MODE"),
 ];
-/// With the result of a function.
+/// Includes the return type of a function.
 const PARAMETERS: &str = "SELECT SPECIFIC_NAME AS routine, GROUP_CONCAT(CONCAT_WS(' ', PARAMETER_MODE, PARAMETER_NAME, \
                           DTD_IDENTIFIER, COLLATION_NAME) ORDER BY ORDINAL_POSITION) AS list FROM \
                           information_schema.PARAMETERS WHERE SPECIFIC_SCHEMA = ? AND ROUTINE_TYPE = ? GROUP BY SPECIFIC_NAME";
@@ -53,7 +53,7 @@ const OF_EVENT: [DefinitionPart; 4] = [
 /// Reads one object, or all of one kind in a schema.
 pub struct ObjectQuery {
     pub sql: String,
-    /// Of its question marks.
+    /// The values of the query's parameters.
     pub values: Vec<String>,
     asked: StoredObject,
     parts: Vec<&'static str>,
@@ -101,7 +101,8 @@ impl ObjectQuery {
         }
     }
 
-    /// `ignores_case`: the server does so in the names of schemas and tables. Its `information_schema` may do so anyway.
+    /// Converts the query's result. `ignores_case` is whether the server ignores case in schema and table
+    /// names. Its `information_schema` may ignore case even if the server does not.
     pub fn definitions(&self, rows: Vec<TextRow>, ignores_case: bool) -> Vec<ObjectDefinition> {
         let StoredObject { kind, name: asked } = &self.asked;
         let has_exact_name = !asked.is_schema() && matches!(kind, ObjectKind::View | ObjectKind::Trigger);

@@ -1,4 +1,5 @@
-//! Answers to statements about the source and its binlog, from the archive.
+//! Replies to the statements that the binlog server handles itself, such as `SHOW BINARY LOGS` and queries
+//! for the source's variables. The replies come from the archive.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -26,14 +27,14 @@ use super::context::ServerOptions;
 use super::replies::ColumnKind::{self, Number, Text};
 use super::replies::{self, ClientPackets, Refused};
 
-/// A client that is ahead of the archive waits so long.
+/// How long a client that is ahead of the archive waits for it to catch up.
 pub(super) const AHEAD_MAX: Duration = Duration::from_secs(10);
 
-/// What a session knows that answers need.
+/// The session state that is needed to build replies.
 pub(super) struct OwnAnswers<'a> {
     pub options: &'a ServerOptions,
     pub server: &'a ServerFacts,
-    /// What this client is told as `@@server_id`.
+    /// The value of `@@server_id` that this client gets.
     pub server_id: u32,
     pub primary: Option<&'a PrimaryGtids>,
     pub variables: &'a BTreeMap<String, String>,
@@ -50,7 +51,7 @@ impl From<StoreError> for Refused {
 
 impl OwnAnswers<'_> {
     /// # Errors
-    /// Here and below: what the client is told instead.
+    /// This and the following methods return the error to send to the client.
     pub async fn value(&self, value: &SourceValue) -> Result<(Option<String>, ColumnKind), Refused> {
         let now_s = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         Ok(match value {
@@ -75,8 +76,8 @@ impl OwnAnswers<'_> {
         })
     }
 
-    /// A client that has a place from the database, or from another node, must not be told that there is none: it would
-    /// take its history for lost.
+    /// Waits until the archive has reached this position. A client may have it from the database or from
+    /// another node, and would consider its history lost if it were told that the position does not exist.
     async fn reach(&self, file: &str, position: u64) -> Result<(), Refused> {
         let reached = self
             .options
@@ -89,7 +90,7 @@ impl OwnAnswers<'_> {
         timeout(AHEAD_MAX, reached).await.map_err(behind)
     }
 
-    /// None: the flavour has none of that name.
+    /// Returns `None` if the server's flavour has no such variable.
     fn variable(&self, name: &str) -> Option<String> {
         let server = self.server;
         Some(match (name, server.flavour) {
@@ -142,7 +143,7 @@ impl OwnAnswers<'_> {
         self.rows(client, &[("Variable_name", Text), ("Value", Text)], Vec::from_iter(rows));
     }
 
-    /// `newest`: of the database.
+    /// `newest` is the database's newest binlog file, for which the reply waits.
     pub async fn show_logs(&self, client: &mut ClientPackets, newest: Option<&str>) -> Result<(), Refused> {
         if let Some(newest) = newest {
             self.reach(newest, FIRST_EVENT).await?;
@@ -224,7 +225,7 @@ impl OwnAnswers<'_> {
     }
 }
 
-/// A row of the database that begins with the name of one of its files, with the archive's name for that.
+/// Replaces the binlog file name in the first column of a database row with the archive's name for that file.
 pub(super) fn renamed(row: &[u8], of_server: &ArchiveFile) -> Option<Vec<u8>> {
     let (mut rest, mut renamed) = (ParseBuf(row), Vec::new());
     let name = of_server.rename(str::from_utf8(rest.checked_eat_lenenc_str()?).ok()?)?;

@@ -1,4 +1,5 @@
-//! The sessions of one binlog server: who they are, where their dumps are, and how one is ended by another.
+//! The list of a binlog server's client sessions, with their users and dump positions. It also lets one
+//! session end another.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,7 +10,8 @@ use weft_core::archive::file::ArchivePlace;
 use weft_core::archive::listing::Listing;
 
 const SESSIONS_MAX: usize = 4_000;
-/// Far from those of the database, so that an id which a client has from there names nobody here.
+/// Far above the database's session ids, so that an id from the database never names a session of the binlog
+/// server.
 const IDS: std::ops::Range<u32> = 1 << 30..1 << 31;
 
 /// Why a session is to end.
@@ -25,16 +27,17 @@ pub(super) enum SessionEnd {
 pub(super) struct Attachment {
     pub address: String,
     pub server_id: u32,
-    /// By which MySQL knows a replica, where that says it.
+    /// The UUID by which MySQL identifies a replica, if the replica has set it.
     pub uuid: Option<String>,
     pub by_gtid: bool,
-    /// With the time of the last transaction there; None: it waits for the archive.
+    /// The position sent so far, and the time of the last transaction. `None` while the dump waits for the
+    /// archive.
     pub sent: Option<(ArchivePlace, u32)>,
 }
 
 #[derive(Debug, Default)]
 struct ListedClient {
-    /// None: it has not logged in.
+    /// `None` until the client has logged in.
     user: Option<String>,
     dump: Option<Attachment>,
     end: watch::Sender<Option<SessionEnd>>,
@@ -43,7 +46,7 @@ struct ListedClient {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Clients(Arc<Mutex<BTreeMap<u32, ListedClient>>>);
 
-/// A session's place in the list, for as long as it is held.
+/// A session's entry in the list. Dropping it removes the entry.
 pub(super) struct ClientEntry {
     pub id: u32,
     pub end: watch::Receiver<Option<SessionEnd>>,
@@ -55,15 +58,16 @@ impl Clients {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// None: there are too many.
+    /// Adds a session. Returns `None` if there are too many.
     pub fn enter(&self) -> Option<ClientEntry> {
         let mut all = Some(self.all()).filter(|all| all.len() < SESSIONS_MAX)?;
-        // Drawn, so that one node's are not another's behind a load balancer.
+        // Ids are random, so that nodes behind a load balancer do not use the same ones.
         let id = std::iter::repeat_with(|| rand::random_range(IDS)).find(|id| !all.contains_key(id))?;
         Some(ClientEntry { id, end: all.entry(id).or_default().end.subscribe(), clients: self.clone() })
     }
 
-    /// Ends a session of this user; false: it is another's. None: there is none.
+    /// Ends a session of this user. Returns `Some(false)` if it belongs to another user, and `None` if it
+    /// does not exist.
     pub fn kill(&self, id: u64, user: &str) -> Option<bool> {
         let all = self.all();
         let client = all.get(&u32::try_from(id).ok()?)?;
@@ -111,7 +115,8 @@ impl ClientEntry {
         self.update(|client| client.user = Some(user.to_owned()));
     }
 
-    /// Ends the dump that the same replica had: it may never hear that its connection broke.
+    /// Registers a dump, and ends the same replica's previous one, which may never notice that its connection
+    /// broke.
     pub fn attach(&self, new: Attachment) {
         let is_same = |old: &Attachment| match (&old.uuid, &new.uuid) {
             (None, None) => old.server_id == new.server_id && new.server_id != 0,

@@ -1,4 +1,5 @@
-//! What all sessions of one binlog server share.
+//! The options and state that all sessions of one binlog server share, and logging in to the database on
+//! behalf of a client.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,17 +20,17 @@ use crate::connect::{Endpoint, cause, is_connection_lost};
 use crate::servers::Servers;
 use crate::wire::SessionTraits;
 
-/// A database that takes longer is down: replicas are served without it.
+/// If a login takes longer, the database is considered down, and replicas are served without it.
 const LOGIN_MAX: Duration = Duration::from_secs(4);
 
 pub struct ServerOptions {
-    /// Full name.
+    /// The instance's full name.
     pub instance: String,
     pub archive: Arc<dyn Archive>,
     pub servers: Arc<Servers>,
     /// Passwords by user.
     pub accounts: BTreeMap<String, String>,
-    /// With it, clients of other machines must use it.
+    /// If set, clients on other machines must use TLS.
     pub tls: Option<Arc<ServerConfig>>,
     pub rights: GrantedRights,
 }
@@ -37,7 +38,7 @@ pub struct ServerOptions {
 pub(super) struct ServerContext {
     pub options: ServerOptions,
     pub clients: Clients,
-    /// Why the database refused an account when it was asked last.
+    /// Why the database rejected an account at the last check.
     pub refusal: Board<Option<String>>,
 }
 
@@ -50,10 +51,11 @@ impl ServerContext {
         self.options.archive.listing().newest().cloned()
     }
 
-    /// A session of one of the accounts at the server with this id; None: that is down, or has none to give.
+    /// Logs in as `user` at the server with this id. Returns `None` if that server is down or accepts no
+    /// session.
     ///
     /// # Errors
-    /// It refuses the account.
+    /// The server rejects the account.
     pub async fn log_in(
         &self,
         user: &str,
@@ -69,7 +71,8 @@ impl ServerContext {
         match timeout(LOGIN_MAX, opening).await {
             Ok(Ok(Some(upstream))) => Ok(Some(upstream)),
             Ok(Err(error)) if !is_connection_lost(&error) => {
-                // MySQL asks for any plugin where it knows no such account.
+                // For an unknown account, MySQL may request any authentication plugin, which causes a driver
+                // error.
                 let refused = match error {
                     Error::Server(_) => Refused::from(error),
                     other => Refused::new(
@@ -90,7 +93,8 @@ impl ServerContext {
         }
     }
 
-    /// Of all accounts, for when the database is down; false: it is now.
+    /// Refreshes the cached privileges of all accounts, which apply while the database is down. Returns false
+    /// if it is down now.
     pub async fn ask_for_rights(&self) -> bool {
         let Some(newest) = self.newest() else { return false };
         let mut refusal = None;

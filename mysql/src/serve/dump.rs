@@ -1,4 +1,4 @@
-//! Sends a dump, until its client goes or has all that it asked for.
+//! Streams archived binlog events to a client, until it disconnects or has received all that it requested.
 
 use std::time::Duration;
 
@@ -17,9 +17,9 @@ use super::promotion::PromotionGuard;
 use super::replies::{self, AUTOCOMMIT, ClientPackets, Refused};
 use crate::wire::OK;
 
-/// A client that takes nothing for so long is gone.
+/// A client that reads nothing for this long is disconnected.
 const STALL_MAX: Duration = Duration::from_secs(2 * 3_600);
-/// Before each event of a semi-synchronous dump: no answer is wanted.
+/// The header of each event in a semi-synchronous dump. It requests no acknowledgement.
 const SEMI_SYNC: [u8; 3] = [OK, 0xef, 0];
 
 impl From<DumpError> for Refused {
@@ -28,7 +28,8 @@ impl From<DumpError> for Refused {
     }
 }
 
-/// What the same replica's earlier dump is told. Two that have one id would otherwise end each other's for ever.
+/// The error for a dump that the same replica has replaced. Without it, two replicas with one id would end
+/// each other's dumps for ever.
 fn replaced(flavour: Flavour) -> Refused {
     match flavour {
         Flavour::MariaDb => {
@@ -41,7 +42,7 @@ fn replaced(flavour: Flavour) -> Refused {
 }
 
 /// # Errors
-/// What the client is told at the end.
+/// The error to send to the client.
 pub(super) async fn send(
     options: &ServerOptions,
     terms: DumpTerms,
@@ -58,7 +59,8 @@ pub(super) async fn send(
             Err(error.into())
         }
         Err(ArchiveReadError::Store(error)) => Err(error.into()),
-        // Without a word: it comes again, maybe to another node, where an error would stop a replica for good.
+        // Closes without an error, which would stop a replica for good. The client then reconnects, perhaps
+        // to another node.
         Err(ArchiveReadError::Ahead) | Ok(()) => Ok(()),
     }
 }

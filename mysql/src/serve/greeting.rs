@@ -1,4 +1,5 @@
-//! How a client's session begins. Weft knows the passwords, so that clients get in while the database is down.
+//! The server side of the connection handshake: the greeting, TLS and authentication. Weft checks the
+//! passwords itself, so that clients can log in while the database is down.
 //!
 //! Source: <https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_connection_phase.html>.
 
@@ -20,14 +21,14 @@ use super::replies::{AUTOCOMMIT, ClientPackets, Refused};
 use crate::connect::{Endpoint, cause};
 use crate::wire::{END, Packets, WireSession, WireStream};
 
-/// What changes the answers of a database, and is asked of it in the client's name.
+/// The client capabilities that affect the database's replies, and are therefore passed on to it.
 pub(super) const PASSED_ON: Can = Can::CLIENT_FOUND_ROWS
     .union(Can::CLIENT_LONG_FLAG)
     .union(Can::CLIENT_IGNORE_SPACE)
     .union(Can::CLIENT_INTERACTIVE)
     .union(Can::CLIENT_MULTI_RESULTS)
     .union(Can::CLIENT_PS_MULTI_RESULTS);
-/// Not among them: compression, local files, several statements at once.
+/// The offered capabilities exclude compression, local files and multiple statements.
 const OFFERED: Can = PASSED_ON
     .union(Can::CLIENT_LONG_PASSWORD)
     .union(Can::CLIENT_CONNECT_WITH_DB)
@@ -41,24 +42,25 @@ const OFFERED: Can = PASSED_ON
 const NATIVE: &str = "mysql_native_password";
 const SHA2: &str = "caching_sha2_password";
 const SHA2_PROOF_BYTES: usize = 32;
-/// The password was known.
+/// The packet that reports a successful fast authentication.
 const SHA2_FAST: [u8; 2] = [0x01, 0x03];
-/// Of a packet from somebody who has not said who they are.
+/// The maximum packet size before authentication.
 const LOGIN_BYTES_MAX: usize = 64 << 10;
 const UTF8MB4_GENERAL_CI: u8 = 45;
 
-/// Behind a denial: an account of the database need not be one of these.
+/// Appended to an access-denied message, because a database account need not be an account of the binlog
+/// server.
 const AT_WEFT: &str = " at Weft's binlog server";
 const ASK_WITHIN: Duration = Duration::from_secs(2);
 
-/// Whether one answers there, and not a database.
+/// Whether the endpoint is Weft's binlog server rather than a database.
 pub async fn is_binlog_server(endpoint: &Endpoint) -> bool {
     let asking = async { WireSession::open(endpoint).await?.value("SELECT @@weft_instance").await };
     let asked = tokio::time::timeout(ASK_WITHIN, asking).await;
     asked.is_ok_and(|said| said.as_ref().map_or_else(|error| cause(error).contains(AT_WEFT), |_| true))
 }
 
-/// A client that was greeted.
+/// The handshake with one client.
 pub(super) struct Greeting<'a> {
     pub options: &'a ServerOptions,
     pub server: &'a ServerFacts,
@@ -67,7 +69,8 @@ pub(super) struct Greeting<'a> {
 }
 
 impl Greeting<'_> {
-    /// Gives the client that has proved its password, or why it is refused. Neither was said to it yet.
+    /// Runs the handshake. Returns the authenticated login or the reason for rejecting it. The caller must
+    /// send that outcome to the client.
     ///
     /// # Errors
     /// The connection is lost.
@@ -75,7 +78,7 @@ impl Greeting<'_> {
         &self,
         tcp: TcpStream,
     ) -> Result<(ClientPackets, Result<ClientLogin, Refused>), Error> {
-        // Some clients take it for a text.
+        // The nonce is printable, because some clients treat it as a string.
         let nonce: [u8; 20] = std::array::from_fn(|_| rand::rng().random_range(b'%'..=b'~'));
         let mut packets = Packets::new(Box::new(tcp) as Box<dyn WireStream>).up_to(LOGIN_BYTES_MAX);
         packets.write(&self.packet(&nonce)).await?;
@@ -106,10 +109,10 @@ impl Greeting<'_> {
         if self.server.flavour == Flavour::MariaDb { NATIVE } else { SHA2 }
     }
 
-    /// Clients decide by the version what they send, so it is the server's own.
+    /// The greeting has the database's own version, because clients decide by the version what they send.
     fn packet(&self, nonce: &[u8; 20]) -> Vec<u8> {
         let ServerFacts { flavour, version, .. } = self.server;
-        // MariaDB 10 says so for replicas that read one digit.
+        // MariaDB 10 adds this prefix for replicas that read only one digit of the major version.
         let before = if *flavour == Flavour::MariaDb && version.starts_with("10.") { "5.5.5-" } else { "" };
         let offered = (OFFERED | if self.options.tls.is_some() { Can::CLIENT_SSL } else { Can::empty() })
             .bits()
@@ -141,12 +144,12 @@ impl Greeting<'_> {
         nonce: &[u8; 20],
     ) -> Result<Result<ClientLogin, Refused>, Error> {
         let plugin = match login.plugin.as_deref() {
-            // Some answer for the greeting's plugin, and do not say so.
+            // Some clients use the greeting's plugin without naming it.
             None | Some("") if login.proof.len() == SHA2_PROOF_BYTES => SHA2,
             None | Some("") => NATIVE,
             Some(plugin) if plugin == self.plugin() => self.plugin(),
             Some(NATIVE) if !login.proof.is_empty() => NATIVE,
-            // A client that was greeted for another plugin than its own has proved nothing yet.
+            // The client uses a different plugin from the greeting's, so it is asked to authenticate again.
             Some(plugin) => {
                 let asked = if plugin == NATIVE { NATIVE } else { self.plugin() };
                 packets.write(&[&[END], asked.as_bytes(), &[0], nonce, &[0]].concat()).await?;
@@ -154,7 +157,7 @@ impl Greeting<'_> {
                 asked
             }
         };
-        // So SHA2 says that there is no password.
+        // With SHA2, a single zero byte means an empty password.
         let proof = if login.proof == [0] { &[][..] } else { &login.proof };
         let expected = self.options.accounts.get(&login.user).map(|password| match plugin {
             NATIVE => scramble_native(nonce, password.as_bytes()).map_or_else(Vec::new, Vec::from),

@@ -1,16 +1,18 @@
-//! The binlog server: the server's side of the protocol, over an archive.
+//! The binlog server, which speaks the server side of the MySQL protocol and serves the binlog archive to
+//! replicas and other clients. Statements that do not concern the binlog are forwarded to the database.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `replies` | what a client is answered, as packets |
-//! | `greeting` | TLS, and who the client is |
-//! | `upstream` | its own session at the database |
-//! | `rights` | what the database lets its account do |
-//! | `clients` | all sessions |
-//! | `context` | what they share |
-//! | `answers` | statements about the binlog |
-//! | `dump` | sends events |
-//! | `session` | one command after the other |
+//! | `session` | Runs one client's commands. |
+//! | `greeting` | Negotiates TLS and authenticates the client. |
+//! | `upstream` | Forwards commands over the client's own database session. |
+//! | `rights` | Checks the account's privileges at the database. |
+//! | `answers` | Replies to statements about the binlog. |
+//! | `dump` | Sends binlog events. |
+//! | `promotion` | Withholds events that a promoted replica lacks. |
+//! | `replies` | Encodes reply packets. |
+//! | `clients` | Lists all sessions. |
+//! | `context` | Holds the state that sessions share. |
 
 mod answers;
 mod clients;
@@ -37,11 +39,12 @@ pub use context::ServerOptions;
 pub use greeting::is_binlog_server;
 pub use rights::{BinlogRight, GrantedRights, rights_at};
 
-/// An account that has lost a right does not have it here for longer, should the database go down then.
+/// How often cached privileges are refreshed. A privilege that was revoked longer ago than this is not
+/// honoured if the database then goes down.
 const RIGHTS_FOR: Duration = Duration::from_secs(60);
 const AGAIN_AFTER: Duration = Duration::from_millis(500);
 
-/// Of one instance at one node.
+/// The binlog server of one instance on one node.
 pub struct BinlogServer(Arc<ServerContext>);
 
 impl BinlogServer {
@@ -73,12 +76,13 @@ impl BinlogServer {
         }
     }
 
-    /// Why some account cannot attach here, as of a minute ago.
+    /// Why the database rejected an account at the last check, which runs once a minute.
     pub fn refusal(&self) -> Option<String> {
         self.0.refusal.get()
     }
 
-    /// Those with a dump, the furthest behind first. What they lack is counted up to the end of the archive only.
+    /// The clients that have a dump, the furthest behind first. Their lag is measured against the end of the
+    /// archive.
     pub fn replicas(&self) -> Vec<ReplicaStatus> {
         self.0.clients.replicas(&self.0.options.archive.listing())
     }

@@ -1,7 +1,9 @@
-//! Keeps a dump from what a promoted replica lacks, also before the archive says where that begins.
+//! After a failover, keeps dumps from sending events that the promoted replica lacks, even before the archive
+//! has recorded where the histories diverge.
 //!
-//! The archive's writer sees a promotion only at its next look, other nodes hear of that later, and a node that starts knows
-//! nothing of it. So a dump sends only just after a sign that there was none: the archive grew, or the servers said so.
+//! The archiver notices a promotion only at its next check, other nodes learn of it later, and a node that
+//! has just started knows nothing of it. So a dump sends events only shortly after evidence that there was no
+//! promotion: the archive grew, or the servers confirmed it.
 
 use std::time::Duration;
 
@@ -12,22 +14,24 @@ use weft_core::binlog::primary::Promotion;
 use super::answers::AHEAD_MAX;
 use super::context::ServerOptions;
 
-/// For so long a sign holds.
+/// How long such evidence is trusted.
 const TRUSTED_FOR: Duration = Duration::from_millis(100);
-/// A dump sends for at least so many times as long as it has asked: silent servers must not keep it from catching up.
+/// A dump sends for at least this multiple of the time that the check took, so that unresponsive servers
+/// cannot keep it from catching up.
 const SENDING_PER_ASKING: u32 = 10;
 
 pub(super) struct PromotionGuard<'a> {
     options: &'a ServerOptions,
-    /// By the servers' last answer.
+    /// When the evidence from the last check of the servers expires.
     trusted_until: Instant,
 }
 
 impl<'a> PromotionGuard<'a> {
-    /// Asks all servers.
+    /// Checks all servers for a promotion.
     ///
     /// # Errors
-    /// Here and below: one is promoted, and the archive goes on offering what it lacks.
+    /// This and the following methods fail if a server was promoted, and the archive keeps offering events
+    /// that it lacks.
     pub async fn begin(options: &'a ServerOptions) -> Result<PromotionGuard<'a>, ArchiveReadError> {
         let mut guard = PromotionGuard { options, trusted_until: Instant::now() };
         guard.hold_back(|old| options.servers.promotion_over(old, None)).await?;

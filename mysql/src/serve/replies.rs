@@ -1,4 +1,5 @@
-//! What Weft answers a client itself. Ends are packets of their own: it does not offer `CLIENT_DEPRECATE_EOF`.
+//! Encodes the OK, error and result-set packets that the binlog server sends. Result sets use EOF packets,
+//! because the server does not offer `CLIENT_DEPRECATE_EOF`.
 //!
 //! Source: <https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_basic_response_packets.html>.
 
@@ -28,17 +29,17 @@ impl Refused {
         Refused { code, state: state.to_owned(), message: message.into() }
     }
 
-    /// `ER_SERVER_SHUTDOWN`: drivers and replicas connect again.
+    /// A temporary error (`ER_SERVER_SHUTDOWN`), after which drivers and replicas reconnect.
     pub fn for_now(message: impl Into<String>) -> Refused {
         Refused::new(1053, "08S01", message)
     }
 
-    /// The session ends with it.
+    /// Whether this error ends the session.
     pub fn ends(&self) -> bool {
         self.state == "08S01" && self.code != 1047
     }
 
-    /// A login names one that is not there, or not the account's.
+    /// Whether the login named a default schema that does not exist, or that the account may not use.
     pub fn is_of_the_schema(&self) -> bool {
         matches!(self.code, 1044 | 1049)
     }
@@ -48,7 +49,7 @@ impl Refused {
             .concat()
     }
 
-    /// In the place of a greeting.
+    /// Encodes the error to be sent instead of the greeting.
     pub fn first_packet(&self) -> Vec<u8> {
         [&[ERROR], &self.code.to_le_bytes()[..], self.message.as_bytes()].concat()
     }
@@ -73,14 +74,14 @@ pub(super) fn end(status: u16) -> Vec<u8> {
     [&[END, 0, 0], &status.to_le_bytes()[..]].concat()
 }
 
-/// Of a column: drivers convert by it.
+/// The type of a result column, by which drivers convert its values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ColumnKind {
     Text,
     Number,
 }
 
-/// Queues the beginning of some rows.
+/// Queues the column definitions of a result set.
 pub(super) fn columns(packets: &mut ClientPackets, columns: &[(&str, ColumnKind)], status: u16) {
     let mut count = Vec::new();
     count.put_lenenc_int(columns.len() as u64);

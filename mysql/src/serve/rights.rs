@@ -1,5 +1,7 @@
-//! A client gets from the archive what its account would get from the database. The database is asked for something that
-//! takes the same right, so that roles and the differences of versions are its own business.
+//! Checks whether a client's account may list or read binlogs.
+//!
+//! A client gets from the archive only what its account would get from the database. Weft runs a command that
+//! requires the same privilege at the database, so it need not interpret roles or version differences itself.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
@@ -18,7 +20,8 @@ pub enum BinlogRight {
     Files,
     /// `SHOW BINLOG EVENTS`.
     Events,
-    /// Asking for it changes the session: nothing else may be run there afterwards.
+    /// A binlog dump. Checking this privilege changes the database session, so nothing else may run in it
+    /// afterwards.
     Dump,
 }
 
@@ -29,16 +32,16 @@ impl BinlogRight {
         match self {
             BinlogRight::Files => b"\x03SHOW BINARY LOGS".to_vec(),
             BinlogRight::Events => b"\x03SHOW BINLOG EVENTS LIMIT 1".to_vec(),
-            // With the id of a replica it would take that one off the server's list.
+            // Uses a random id, because a real replica's id would remove that replica from the server's list.
             BinlogRight::Dump => serialized(&ComRegisterSlave::new(rand::random::<u32>() | 0x8000_0000)),
         }
     }
 }
 
-/// Is told all that is granted, a line each, whenever that changes.
+/// Called whenever the granted privileges change, with one line for each, so that they can be stored.
 type KeepRights = Box<dyn Fn(&str) + Send + Sync>;
 
-/// What the database granted when it was asked last: that counts while it is down.
+/// The privileges that the database granted at the last check. They apply while it is down.
 pub struct GrantedRights {
     granted: Mutex<BTreeSet<String>>,
     keep: KeepRights,
@@ -54,7 +57,7 @@ fn line(user: &str, right: BinlogRight) -> String {
 }
 
 impl GrantedRights {
-    /// `kept`: what `keep` was told last.
+    /// `kept` is the text that was last passed to `keep`.
     pub fn new(kept: &str, keep: KeepRights) -> GrantedRights {
         GrantedRights { granted: Mutex::new(kept.lines().map(str::to_owned).collect()), keep }
     }
@@ -66,10 +69,11 @@ impl GrantedRights {
         }
     }
 
-    /// With [`BinlogRight::Files`] it gives the database's newest.
+    /// Checks the privilege. For [`BinlogRight::Files`], also returns the name of the database's newest
+    /// binlog file.
     ///
     /// # Errors
-    /// The database's own refusal; or, while it is down, that it was not seen to grant this.
+    /// The database denies the privilege, or it is down and is not known to have granted it.
     pub(super) async fn require(
         &self,
         user: &str,
@@ -100,10 +104,10 @@ fn is_denial(error: &Error) -> bool {
     matches!(error, Error::Server(server) if matches!(server.code, 1045 | 1227))
 }
 
-/// Those that the endpoint's account has there; None: the server is not reached.
+/// Lists the privileges that the endpoint's account has. Returns `None` if the server cannot be reached.
 ///
 /// # Errors
-/// Why it refuses the account.
+/// Why the server rejects the account.
 pub async fn rights_at(endpoint: &Endpoint) -> Result<Option<Vec<BinlogRight>>, String> {
     let mut upstream = match Upstream::open(endpoint, &SessionTraits::default(), None).await {
         Ok(Some(upstream)) => upstream,

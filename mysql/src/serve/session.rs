@@ -1,4 +1,5 @@
-//! One client, from its greeting to its end.
+//! One client session of the binlog server. After the handshake, each command is either handled from the
+//! archive or forwarded to the database.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -26,13 +27,13 @@ use super::rights::BinlogRight;
 use super::upstream::Upstream;
 use crate::wire::{Packets, SessionTraits};
 
-/// As a server's `connect_timeout` and `wait_timeout`.
+/// These match a server's default `connect_timeout` and `wait_timeout`.
 const GREETING_MAX: Duration = Duration::from_secs(10);
 const IDLE_MAX: Duration = Duration::from_secs(8 * 3_600);
 const COMMAND_BYTES_MAX: usize = 64 << 20;
-/// No client sets half as many.
+/// More than twice as many user variables as any known client sets.
 const VARIABLES_MAX: usize = 32;
-/// For the last words of a session that is told to end.
+/// How long a session that is ending may take to send its last packet.
 const LAST_WORDS_WITHIN: Duration = Duration::from_secs(1);
 
 pub(super) async fn serve(context: Arc<ServerContext>, tcp: TcpStream, from: SocketAddr) {
@@ -74,17 +75,19 @@ struct ClientSession<'a> {
     context: &'a ServerContext,
     client: ClientPackets,
     entry: ClientEntry,
-    /// When the session began: of the server that it is with.
+    /// The newest archive file when the session began. It identifies the database server that the session
+    /// uses.
     newest: ArchiveFile,
     user: String,
     address: String,
-    /// None: the database was down.
+    /// `None` if the database was down at login.
     upstream: Option<Upstream>,
-    /// What it said when it was asked last.
+    /// The database's GTIDs when they were last read.
     primary: Option<PrimaryGtids>,
     variables: BTreeMap<String, String>,
     skips_marked: bool,
-    /// It has asked for the time alone, as the handshake of a MySQL or MariaDB replica begins.
+    /// The client has selected only the current time, which is how a MySQL or MariaDB replica begins its
+    /// handshake.
     is_database: bool,
 }
 
@@ -156,7 +159,8 @@ impl<'a> ClientSession<'a> {
         }
     }
 
-    /// None: the client has gone, or its session at the database has, and with it locks and snapshot.
+    /// Returns `None` if the client has disconnected, or its database session has ended and lost its locks
+    /// and snapshot.
     async fn next_command(&mut self) -> Result<Option<Vec<u8>>, Refused> {
         let upstream_ended = async {
             match &mut self.upstream {
@@ -175,7 +179,7 @@ impl<'a> ClientSession<'a> {
         }
     }
 
-    /// Queues the answer; false: the session ends with it.
+    /// Runs a command and queues the reply. Returns false if the session ends with it.
     async fn carry_out(&mut self, packet: &[u8]) -> Result<bool, Refused> {
         let malformed = |_| Refused::new(1835, "HY000", "Malformed communication packet");
         match ClientCommand::parse(packet).map_err(malformed)? {
@@ -301,7 +305,8 @@ impl<'a> ClientSession<'a> {
         Ok(upstream.pass(packet, shape, &mut self.client).await?)
     }
 
-    /// What only prepares a session: without the database there is nothing that it could change.
+    /// Forwards a command that only prepares the session. If the database is down, such a command has no
+    /// effect and succeeds.
     async fn pass_if_up(&mut self, packet: &[u8]) -> Result<(), Refused> {
         if self.upstream.is_some() {
             return self.pass(packet, ReplyShape::Results).await;
@@ -310,7 +315,8 @@ impl<'a> ClientSession<'a> {
         Ok(())
     }
 
-    /// The database says where its binlog ends, at once: the client may hold a lock that the archive would wait for.
+    /// Forwards the request to the database without waiting for the archive, because the client may hold a
+    /// lock that would block the archive.
     async fn show_status(&mut self, packet: &[u8]) -> Result<(), Refused> {
         let of_server =
             self.context.newest().filter(|now| now.server.server_id == self.newest.server.server_id);
@@ -321,7 +327,8 @@ impl<'a> ClientSession<'a> {
         Ok(upstream.pass_changing(packet, ReplyShape::Results, &mut self.client, &rename).await?)
     }
 
-    /// The id that a client knows is Weft's, and would name a stranger's session at the database.
+    /// `KILL` is never forwarded. The client knows only Weft's session ids, which could name an unrelated
+    /// session at the database.
     fn kill(&mut self, id: Option<u64>) -> Result<(), Refused> {
         let id = id.ok_or_else(|| {
             Refused::new(

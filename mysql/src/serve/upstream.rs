@@ -1,4 +1,5 @@
-//! A client's own session at the database: its commands go there as they are, and so do the answers back.
+//! The database session that the binlog server opens for a client. It forwards the client's commands, and
+//! relays the replies.
 
 use mysql_async::Error;
 use mysql_common::io::ParseBuf;
@@ -10,12 +11,13 @@ use crate::wire::{ERROR, OK, SessionTraits, WireSession, is_end, refusal};
 
 const COM_QUIT: u8 = 0x01;
 const COM_PING: u8 = 0x0e;
-/// Of a session's status.
+/// Server status flags.
 const MORE_RESULTS: u16 = 0x8;
 const CURSOR_EXISTS: u16 = 0x40;
-/// What holds beyond one answer: a transaction, read-only or not, autocommit, and how quotes and backslashes are read.
+/// The status flags that outlast one reply: in a transaction, read-only transaction, autocommit, and how
+/// quotes and backslashes are parsed.
 const LASTING: u16 = 0x1 | AUTOCOMMIT | 0x200 | 0x2000 | 0x8000;
-/// Rows are sent on once there are so many bytes of them.
+/// Queued rows are flushed to the client once they exceed this size.
 const QUEUED_BYTES_MAX: usize = 64 << 10;
 
 pub(super) struct Upstream {
@@ -24,10 +26,10 @@ pub(super) struct Upstream {
 }
 
 impl Upstream {
-    /// None: another server answers than that with this id.
+    /// Returns `None` if the server does not have the id `server_id`.
     ///
     /// # Errors
-    /// Here and below: the server refuses, or a connection is lost.
+    /// This and the following methods fail if the server rejects the request, or a connection is lost.
     pub async fn open(
         endpoint: &Endpoint,
         traits: &SessionTraits,
@@ -40,12 +42,12 @@ impl Upstream {
         Ok(server_id.is_none_or(|id| answers == Some(id.to_string())).then_some(upstream))
     }
 
-    /// What an answer of Weft's own says of the session.
+    /// The status flags for replies that Weft builds itself.
     pub fn status(&self) -> u16 {
         self.status & LASTING
     }
 
-    /// Has a command carried out whose answer the client does not get. Gives the first value of its last row.
+    /// Runs a command without relaying its reply. Returns the first value of the last row.
     pub async fn ask(&mut self, command: &[u8]) -> Result<Option<String>, Error> {
         self.session.packets.command(command).await?;
         let first = self.session.packets.read().await?;
@@ -60,7 +62,7 @@ impl Upstream {
         Ok(None)
     }
 
-    /// Of a statement that selects one.
+    /// Runs a statement that selects one value.
     pub async fn value(&mut self, statement: &str) -> Result<Option<String>, Error> {
         self.session.value(statement).await
     }
@@ -80,7 +82,7 @@ impl Upstream {
         }
     }
 
-    /// Passes a command on, and queues the answer for the client.
+    /// Forwards a command, and queues the reply for the client.
     pub async fn pass(
         &mut self,
         command: &[u8],
@@ -90,7 +92,7 @@ impl Upstream {
         self.pass_changing(command, shape, client, &|_| None).await
     }
 
-    /// The same where some rows are to be others.
+    /// Like [`Self::pass`], but `change` may replace rows.
     pub async fn pass_changing(
         &mut self,
         command: &[u8],
@@ -115,7 +117,7 @@ impl Upstream {
             ReplyShape::Prepared => {
                 let packet = self.session.packets.read().await?;
                 client.queue(packet);
-                // Behind its id: how many columns and parameters it has.
+                // The numbers of columns and parameters follow the statement id.
                 let counts = packet.get(5..9).filter(|_| packet[0] == OK).unwrap_or_default();
                 for _ in 0..counts.chunks(2).filter(|count| *count != [0, 0]).count() {
                     self.list(client, change).await?;
@@ -125,7 +127,7 @@ impl Upstream {
         Ok(())
     }
 
-    /// False: it ended with an error.
+    /// Relays one result. Returns false if it ended with an error.
     async fn result(
         &mut self,
         client: &mut ClientPackets,
@@ -172,13 +174,13 @@ impl Upstream {
         let _ = self.session.packets.read().await;
     }
 
-    /// A server warns in its log of a connection that is only closed.
+    /// Sends `COM_QUIT`, because a server logs a warning if a connection is merely closed.
     pub async fn quit(mut self) {
         let _ = self.session.packets.command(&[COM_QUIT]).await;
     }
 }
 
-/// Of a packet that says "done", or that ends a list.
+/// Extracts the status flags of an OK or EOF packet.
 fn status_of(packet: &[u8]) -> u16 {
     let mut rest = ParseBuf(packet.get(1..).unwrap_or_default());
     if is_end(packet) {

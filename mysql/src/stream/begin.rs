@@ -1,4 +1,5 @@
-//! What is said to the server before the dump, and where the dump begins.
+//! Prepares a session for a binlog dump: sets the variables that a replica sets, and translates the start
+//! position for the dump command.
 
 use std::time::Duration;
 
@@ -14,17 +15,17 @@ use super::{ReplicaId, SEEK_MAX, SILENCE_MAX, within};
 use crate::connect::Endpoint;
 use crate::wire::WireSession;
 
-/// How often the server says that it is still there while nothing is written.
+/// How often an idle server sends a heartbeat event.
 const HEARTBEAT_PERIOD: Duration = Duration::from_millis(500);
 /// Position of a file's first event.
 const FIRST: u64 = 4;
 
-/// Where a dump begins, in the words of the command.
+/// The start position, in the form that the dump command takes.
 pub(super) struct DumpStart {
-    /// Empty: the server finds the file by GTIDs.
+    /// Empty if the server finds the file by GTIDs.
     pub file: String,
     pub position: u64,
-    /// MySQL: the GTIDs that are not sent again; None: the command without GTIDs.
+    /// The GTIDs that MySQL must not send again. `None` selects the dump command without GTIDs.
     sids: Option<Vec<Sid<'static>>>,
 }
 
@@ -40,7 +41,7 @@ impl DumpStart {
     }
 }
 
-/// Tells the server what we understand, and finds where the dump begins.
+/// Announces Weft's capabilities to the server, and works out the start position.
 pub(super) async fn begin(
     endpoint: &Endpoint,
     session: &mut WireSession,
@@ -57,7 +58,7 @@ pub(super) async fn begin(
             let gtid = gtid_at(endpoint, session, file, *position).await?;
             by_state(endpoint, session, &gtid).await
         }
-        // The command with GTIDs takes positions of 64 bits; a set without any leaves nothing out.
+        // The GTID dump command takes 64-bit positions, and an empty GTID set excludes nothing.
         (StreamFrom::Position { file, position }, Flavour::MySql) => {
             Ok(DumpStart { file: file.clone(), position: *position, sids: Some(Vec::new()) })
         }
@@ -116,7 +117,7 @@ async fn gtid_at(
     let gtid = within(endpoint, SEEK_MAX, session.value(&select))
         .await?
         .map_err(|error| broken(endpoint, &error))?;
-    // An empty one would dump everything from the beginning.
+    // An empty GTID position would dump everything from the beginning.
     gtid.filter(|gtid| !gtid.is_empty()).ok_or_else(|| {
         SourceError::Purged(StopCode::ServerError.because(format!(
             "the binlog of {} has no transaction that ends at {file}:{position}",

@@ -1,4 +1,5 @@
-//! What an error of the dump means for whoever reads it.
+//! Classifies the errors of a binlog dump: a temporary failure, a purged binlog, or a problem that needs an
+//! operator.
 
 use mysql_async::{DriverError, Error, ServerError};
 use weft_actors::ports::SourceError;
@@ -10,8 +11,8 @@ use crate::schema::account;
 /// "Got fatal error from master when reading data from binary log": the reason is in the text.
 const ER_MASTER_FATAL_ERROR_READING_BINLOG: u16 = 1236;
 
-/// Another dump with our server id began: another process has it, as our own dumps differ in theirs.
-/// MySQL says so as a fatal error with this text.
+/// Another process has started a dump with the same server id. MySQL reports this as a fatal error with the
+/// text below.
 const ER_SLAVE_SAME_ID: u16 = 4052;
 const SAME_ID: &str = "with the same server_uuid/server_id";
 
@@ -26,7 +27,7 @@ const PURGED: [&str; 4] = [
 
 const IF_DAMAGED: &str = "If a file is damaged, replace it with a good copy. Otherwise, resynchronize";
 
-/// What a failed statement or event of the dump means.
+/// Classifies the error of a statement or event in a dump session.
 pub(super) fn broken(endpoint: &Endpoint, error: &Error) -> SourceError {
     let address = &endpoint.address();
     match error {
@@ -34,7 +35,7 @@ pub(super) fn broken(endpoint: &Endpoint, error: &Error) -> SourceError {
         error if is_connection_lost(error) => {
             SourceError::Unreachable(format!("the binlog dump from {address} failed: {}", cause(error)))
         }
-        // Longer than what the protocol allows, or another kind of packet.
+        // The packet exceeds the protocol's limit, or is not an event.
         Error::Driver(DriverError::UnexpectedPacket { .. }) => unframed(address, "it has no event header"),
         error => unframed(address, &cause(error)),
     }
@@ -82,7 +83,7 @@ fn refused(endpoint: &Endpoint, server: &ServerError, error: &Error) -> SourceEr
     }
 }
 
-/// An event that cannot be taken for one.
+/// The error for an event that cannot be parsed.
 pub(super) fn unframed(address: &str, what: &str) -> SourceError {
     SourceError::Refused(StopCode::BinlogUnreadable.because(format!(
         "{address} sent a binlog event that cannot be read: {what}. Check the file with mariadb-binlog or \

@@ -1,10 +1,11 @@
-//! The server ids that Weft's dumps give as theirs.
+//! Allocates the replica server ids with which Weft requests binlog dumps.
 //!
-//! A server ends the dump of a replica when another one with the same id begins. So a node that
-//! reconnects must come with the id that it had (its half-dead dump ends at once), and two dumps that
-//! a node reads at the same time, or two nodes, must not have the same. Two processes of one node (the
-//! old one froze and woke after it was replaced) begin with the same ids: whoever loses a dump to the
-//! other gives that id up, or they would end each other's dumps for ever.
+//! A server ends a replica's dump when another one starts with the same id. So a node reconnects with the
+//! same id, which ends its stale dump at once, while concurrent dumps and different nodes use different ids.
+//!
+//! Two processes of one node start with the same ids, for example if a frozen process wakes after it was
+//! replaced. The process that loses a dump gives up that id. Otherwise the two would end each other's dumps
+//! for ever.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -36,7 +37,7 @@ impl ReplicaIds {
         ReplicaIds { node: node.to_owned(), instance: instance.to_owned(), open: Arc::default() }
     }
 
-    /// The id of the first dump that is not open: a reconnect gets the one it had.
+    /// Returns the first unused id, so that a reconnection gets the id that it had before.
     pub(crate) fn take(&self) -> ReplicaId {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         let dump =
@@ -44,7 +45,7 @@ impl ReplicaIds {
         open.insert(dump);
         let name = format!("{}\0{}\0{dump}", self.node, self.instance);
         let hash = xxh3_64(name.as_bytes());
-        // The upper half of the ids, where people seldom put their servers'.
+        // Uses the upper half of the range, which administrators seldom use for their servers.
         let number = hash as u32 | 0x8000_0000;
         let uuid = Uuid(xxh3_128(name.as_bytes()).to_be_bytes());
         ReplicaId { number, uuid, dump, given_up: false, open: Arc::clone(&self.open) }
@@ -56,12 +57,12 @@ impl ReplicaId {
         self.number
     }
 
-    /// By which MySQL distinguishes replicas.
+    /// The UUID by which MySQL distinguishes replicas.
     pub(crate) fn uuid(&self) -> Uuid {
         self.uuid
     }
 
-    /// Another process dumps with this id: it is not taken again.
+    /// Retires the id, because another process uses it.
     pub(crate) fn give_up(&mut self) {
         self.given_up = true;
     }

@@ -1,4 +1,5 @@
-//! What a switchover asks of a server besides its fence: privileges, tables and open transactions.
+//! Reads what a switchover must know about a server besides its fence: missing privileges, tables and open
+//! transactions.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! How a session begins: the server's greeting, TLS, and who we are.
+//! The client side of the connection handshake: reads the server's greeting, starts TLS and authenticates.
 
 use std::panic::catch_unwind;
 
@@ -14,11 +14,11 @@ use super::{END, OK, Packets, WireSession, WireStream, refusal, serialized};
 use crate::dialect::{Dialect, VERSION};
 use crate::endpoint::Endpoint;
 
-/// What the server sends at most, by our word; dumps send more.
+/// The maximum packet size that the client announces. Dumps ignore this limit.
 const MAX_ALLOWED_PACKET: u32 = 64 << 20;
 const UTF8MB4_GENERAL_CI: u8 = 45;
 
-/// First byte of more about the authentication that is under way, and what may follow it.
+/// The first byte of an `AuthMoreData` packet, and the status bytes that may follow it.
 const MORE: u8 = 0x01;
 const SHA2_KNOWN: u8 = 0x03;
 const SHA2_TELL: u8 = 0x04;
@@ -26,15 +26,15 @@ const SHA2_TELL: u8 = 0x04;
 const SHA2_KEY: u8 = 0x02;
 
 const COM_INIT_DB: u8 = 0x02;
-/// Where the answer to a greeting names the collation.
+/// The offset of the collation in the handshake response.
 const COLLATION_AT: usize = 8;
 
-/// What a client has asked of its session, where Weft opens one in its name.
+/// The options that a client of the binlog server requested, for the session that Weft opens on its behalf.
 #[derive(Debug, Clone)]
 pub(crate) struct SessionTraits {
     pub capabilities: CapabilityFlags,
     pub collation: Option<u8>,
-    /// Empty: none.
+    /// Empty if there is no default schema.
     pub schema: Vec<u8>,
 }
 
@@ -53,8 +53,10 @@ impl WireSession {
         WireSession::open_as(endpoint, &SessionTraits::default()).await
     }
 
+    /// Opens a session with a client's options.
+    ///
     /// # Errors
-    /// As there.
+    /// The same as for [`Self::open`].
     pub(crate) async fn open_as(endpoint: &Endpoint, traits: &SessionTraits) -> Result<WireSession, Error> {
         let tcp = TcpStream::connect((&*endpoint.host, endpoint.port)).await.map_err(IoError::Io)?;
         tcp.set_nodelay(true).map_err(IoError::Io)?;
@@ -84,7 +86,7 @@ impl WireSession {
         };
         authenticate(&mut packets, endpoint, &greeting, capabilities, traits.collation).await?;
         let mut session = WireSession { packets, dialect: Dialect::from(&*greeting.server_version_str()) };
-        // The greeting may be that of a proxy before the server.
+        // The greeting's version may be that of a proxy in front of the server.
         let version = session.value(VERSION).await?.unwrap_or_default();
         session.dialect = Dialect::from(version.as_str());
         if !traits.schema.is_empty() {
@@ -95,7 +97,7 @@ impl WireSession {
     }
 }
 
-/// What both sides can do.
+/// Returns the capabilities that both sides support.
 fn capabilities(greeting: &HandshakePacket<'_>, is_secure: bool) -> Result<CapabilityFlags, Error> {
     let wanted = CapabilityFlags::CLIENT_PROTOCOL_41
         | CapabilityFlags::CLIENT_SECURE_CONNECTION
@@ -111,7 +113,7 @@ fn capabilities(greeting: &HandshakePacket<'_>, is_secure: bool) -> Result<Capab
     }
 }
 
-/// The two ways of showing a password that the driver of the other sessions has as well.
+/// The supported authentication plugins, which are those that the driver supports too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Plugin {
     Native,
@@ -137,7 +139,7 @@ impl Plugin {
         }
     }
 
-    /// What shows that we know the password; nothing without one.
+    /// Returns the scrambled password, or nothing for an empty password.
     fn proof(self, password: &str, nonce: &[u8]) -> Vec<u8> {
         self.plugin().gen_data(Some(password), nonce).map_or_else(Vec::new, |proof| proof.to_vec())
     }
@@ -151,7 +153,8 @@ async fn authenticate(
     collation: Option<u8>,
 ) -> Result<(), Error> {
     let is_secure = capabilities.contains(CapabilityFlags::CLIENT_SSL);
-    // One that we do not know is the server's default for others: it asks for ours by name.
+    // An unknown default plugin is not an error, because the server then requests the account's own plugin by
+    // name.
     let default = greeting.auth_plugin().map(|plugin| Plugin::of(&plugin));
     let mut plugin = default.and_then(Result::ok).unwrap_or(Plugin::Native);
     let mut nonce = greeting.nonce();
@@ -191,7 +194,7 @@ async fn authenticate(
     }
 }
 
-/// The password for the eyes of whoever has the server's private key.
+/// Encrypts the password with the server's public RSA key.
 async fn sealed(
     packets: &mut Packets<Box<dyn WireStream>>,
     mut password: Vec<u8>,
@@ -203,7 +206,7 @@ async fn sealed(
     for (byte, mask) in password.iter_mut().zip(nonce.iter().cycle()) {
         *byte ^= mask;
     }
-    // It panics on what is no key.
+    // The library panics on an invalid key.
     catch_unwind(|| crypto::encrypt(&password, key)).map_err(|_| refusal(packet))
 }
 

@@ -1,7 +1,9 @@
-//! The client's side of the protocol, as far as a binlog dump needs it, and the packets of both sides.
+//! A minimal client for the MySQL protocol, for binlog dumps, and the packet framing that the binlog server
+//! uses too.
 //!
-//! The driver has a dump too, but takes its events apart: it unpacks a compressed transaction as a whole, in
-//! memory, however large it is. Here a packet is handed on as it came.
+//! The driver can read dumps, but it parses their events, and decompresses a whole transaction in memory,
+//! however large it is. This client returns each packet unchanged.
+//!
 //! Source: <https://dev.mysql.com/doc/dev/mysql-server/latest/PAGE_PROTOCOL.html>.
 
 mod greeting;
@@ -18,15 +20,15 @@ use super::dialect::Dialect;
 pub(crate) use greeting::SessionTraits;
 pub(crate) use packet::{PACKET_BYTES_MAX, Packets};
 
-/// First bytes of answers.
+/// The first bytes of OK, error and EOF packets.
 pub(crate) const OK: u8 = 0x00;
 pub(crate) const ERROR: u8 = 0xff;
 pub(crate) const END: u8 = 0xfe;
-/// A packet that begins with [`END`] is one only if it is shorter: it may be a row, or the request for another
-/// authentication.
+/// The maximum length of an EOF packet. A longer packet that begins with [`END`] is a row or an
+/// authentication switch request.
 const END_BYTES_MAX: usize = 8;
 
-/// A flag of MariaDB's dump command, which the library would drop, and where that has them.
+/// A flag of MariaDB's dump command that the library would drop, and the offset of the flags in that command.
 const SEND_ANNOTATIONS: u8 = 2;
 const FLAGS_AT: usize = 5;
 
@@ -42,16 +44,15 @@ pub(super) struct WireSession {
 }
 
 impl WireSession {
-    /// What the server understands.
     pub(super) fn dialect(&self) -> Dialect {
         self.dialect
     }
 
-    /// Shows the session in the server's list of replicas, and asks for the dump. `annotated`: of MariaDB alone.
+    /// Registers the session as a replica, and requests the dump. Only MariaDB supports `annotated`.
     ///
     /// # Errors
-    /// The connection is lost, or the server refuses the first of them. A refused dump is told by
-    /// [`event`](Session::event).
+    /// The connection is lost, or the server rejects the registration. A rejected dump is reported by
+    /// [`Self::event`].
     pub(super) async fn dump(
         &mut self,
         server_id: u32,
@@ -65,11 +66,12 @@ impl WireSession {
         self.packets.command(&command).await
     }
 
-    /// The next event as the server sent it, checksum included; None: the dump has ended. It stands until the
-    /// one after it is read. Cancel-safe.
+    /// Returns the next event as the server sent it, including its checksum, or `None` at the end of the
+    /// dump. This is cancel-safe.
     ///
     /// # Errors
-    /// The connection is lost, the server ends the dump with an error, or sends what is no event.
+    /// The connection is lost, the server ends the dump with an error, or it sends something other than an
+    /// event.
     pub(super) async fn event(&mut self) -> Result<Option<&mut [u8]>, Error> {
         match self.packets.read().await? {
             [OK, event @ ..] => Ok(Some(event)),
@@ -89,14 +91,14 @@ pub(crate) fn serialized(packet: &impl MySerialize) -> Vec<u8> {
     bytes
 }
 
-/// The error in a packet; that it has none and is not what was awaited, if so.
+/// Parses an error packet. Any other packet is reported as unexpected.
 pub(crate) fn refusal(packet: &[u8]) -> Error {
     const PAYLOAD_BYTES_MAX: usize = 64;
     let [ERROR, low, high, text @ ..] = packet else {
         let payload = packet.iter().copied().take(PAYLOAD_BYTES_MAX).collect();
         return DriverError::UnexpectedPacket { payload }.into();
     };
-    // Before it knows its client, the server leaves the state out.
+    // Before the handshake, the server omits the SQLSTATE.
     let (state, message) = match text {
         [b'#', rest @ ..] if rest.len() >= 5 => rest.split_at(5),
         text => (&b"HY000"[..], text),

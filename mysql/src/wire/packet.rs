@@ -1,8 +1,9 @@
-//! Packets: what both sides say, framed.
+//! Reads and writes the packets of the MySQL protocol, for both clients and servers.
 //!
-//! A packet comes in chunks, each behind a header of four bytes: the chunk's length in three, little-endian,
-//! and a number that counts the chunks of both sides since the last command. A chunk of the greatest length is
-//! followed by another one, which may be empty.
+//! A packet is sent in chunks. Each chunk has a four-byte header: its length in three little-endian bytes,
+//! and a sequence number that counts the chunks of both sides since the last command. A chunk of the maximum
+//! length is followed by another one, which may be empty.
+//!
 //! Source: <https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_basic_packets.html>.
 
 use std::io;
@@ -18,10 +19,10 @@ const HEADER_BYTES: usize = 4;
 const CHUNK_BYTES_MAX: usize = 0xff_ffff;
 /// The protocol's own bound on a packet; binlog events come in packets larger than `max_allowed_packet`.
 pub(crate) const PACKET_BYTES_MAX: usize = 1 << 30;
-/// What is asked of the connection at a time.
+/// The number of bytes requested from the connection in one read.
 const READ_BYTES: usize = 64 << 10;
 
-/// Memory that is kept for what is sent next.
+/// The capacity that the output buffer keeps between writes.
 const KEPT_BYTES: usize = 512 << 10;
 
 /// One end of a connection.
@@ -29,24 +30,24 @@ pub(crate) struct Packets<L> {
     link: L,
     /// Number of the next chunk, whoever sends it.
     number: u8,
-    /// Read and not looked at yet.
+    /// Bytes that were received but not parsed yet.
     input: BytesMut,
-    /// What has come of the packet that is being read, if it did not come whole.
+    /// The received part of the current packet, if it did not arrive in one piece.
     packet: Vec<u8>,
     chunk: Option<Chunk>,
     given: Given,
-    /// Of a packet that is read.
+    /// The maximum size of an incoming packet.
     bytes_max: usize,
     /// Queued and not sent yet.
     output: Vec<u8>,
 }
 
-/// Where the packet is that was handed out last.
+/// Where the packet that was last returned is stored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Given {
     #[default]
     Nowhere,
-    /// So many bytes at the front of the input.
+    /// In this many bytes at the front of the input.
     Input(usize),
     Packet,
 }
@@ -72,15 +73,15 @@ impl<L: WireStream> Packets<L> {
         }
     }
 
-    /// The same, refusing longer packets.
+    /// Sets the maximum size of an incoming packet.
     pub(crate) fn up_to(self, bytes_max: usize) -> Packets<L> {
         Packets { bytes_max, ..self }
     }
 
-    /// The same conversation over what is made of the connection.
+    /// Continues the conversation over a wrapped connection, such as TLS.
     ///
     /// # Errors
-    /// Something was sent that does not belong to the new connection, or `wrap` fails.
+    /// Unread input is left from before the wrapping, or `wrap` fails.
     pub(crate) async fn over<M, F>(mut self, wrap: impl FnOnce(L) -> F) -> Result<Packets<M>, Error>
     where
         M: WireStream,
@@ -93,16 +94,16 @@ impl<L: WireStream> Packets<L> {
         Ok(Packets { number: self.number, ..Packets::new(wrap(self.link).await?) })
     }
 
-    /// The next packet, which stands until the one after it is read. Cancel-safe: what has come of it stays.
+    /// Returns the next packet. This is cancel-safe, because a partly received packet stays buffered.
     ///
     /// # Errors
-    /// The connection is lost, or the packet is not the next one or too large.
+    /// The connection is lost, or the packet is out of order or too large.
     pub(crate) async fn read(&mut self) -> Result<&mut [u8], Error> {
         self.release();
         loop {
             match self.chunk {
                 None if self.input.len() >= HEADER_BYTES => self.chunk = Some(self.begin_chunk()?),
-                // Nearly all come whole, and need not be put together.
+                // Nearly all packets arrive whole, and need no copying.
                 Some(Chunk { left, is_last: true }) if self.packet.is_empty() && self.input.len() >= left => {
                     (self.chunk, self.given) = (None, Given::Input(left));
                     return Ok(&mut self.input[..left]);
@@ -125,14 +126,14 @@ impl<L: WireStream> Packets<L> {
         }
     }
 
-    /// The same of one that begins a command. Not cancel-safe.
+    /// Reads a packet that starts a command. This is not cancel-safe.
     pub(crate) async fn read_command(&mut self) -> Result<&mut [u8], Error> {
         self.number = 0;
         self.read().await
     }
 
-    /// The same of one in a single chunk, and not a byte more: a client begins with TLS right behind its request for that.
-    /// Not cancel-safe.
+    /// Reads a single-chunk packet without reading ahead, because a client starts TLS immediately after
+    /// requesting it. This is not cancel-safe.
     pub(crate) async fn read_alone(&mut self) -> Result<&[u8], Error> {
         self.release();
         self.input.resize(HEADER_BYTES, 0);
@@ -196,12 +197,12 @@ impl<L: WireStream> Packets<L> {
         self.flush().await
     }
 
-    /// The same with the next [`flush`](Self::flush).
+    /// Queues a packet for the next [`flush`](Self::flush).
     pub(crate) fn queue(&mut self, packet: &[u8]) {
         self.queue_behind(&[], packet);
     }
 
-    /// The same of a packet that begins with a few bytes more.
+    /// Queues a packet that consists of a short `head` followed by `rest`.
     pub(crate) fn queue_behind(&mut self, mut head: &[u8], mut rest: &[u8]) {
         loop {
             let (chunk, behind) = rest.split_at(rest.len().min(CHUNK_BYTES_MAX - head.len()));
@@ -217,7 +218,7 @@ impl<L: WireStream> Packets<L> {
         }
     }
 
-    /// In bytes.
+    /// The number of queued bytes.
     pub(crate) fn queued(&self) -> usize {
         self.output.len()
     }
@@ -246,7 +247,7 @@ mod tests {
 
     use super::*;
 
-    /// Sends packets, as a server does behind a command.
+    /// Sends packets, as a server does after a command.
     async fn sent(packets: &[Vec<u8>]) -> Vec<u8> {
         let (near, mut far) = duplex(1 << 30);
         let mut sender = Packets::new(near);
@@ -290,7 +291,7 @@ mod tests {
         let mut reader = Packets::new(io::Cursor::new(b"\x01\0\0\x05x".to_vec()));
         let error = reader.read().await.expect_err("the first has number 0");
         assert!(matches!(error, Error::Driver(DriverError::PacketOutOfOrder)), "{error:?}");
-        // Its sender can go on for ever.
+        // The sender could continue such a packet for ever.
         let chunks = (0..65u8).map(|number| {
             let header = [0xff, 0xff, 0xff, number];
             tokio::io::AsyncReadExt::chain(

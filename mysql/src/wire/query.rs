@@ -1,4 +1,4 @@
-//! Statements, and answers of one value.
+//! Runs simple text queries with Weft's own protocol client. They return either no rows or a single value.
 
 use mysql_async::Error;
 use mysql_common::io::ParseBuf;
@@ -6,7 +6,7 @@ use mysql_common::io::ParseBuf;
 use super::{ERROR, OK, WireSession, is_end, refusal};
 
 const COM_QUERY: u8 = 0x03;
-/// In the place of a value's length.
+/// The byte that replaces a value's length if the value is NULL.
 const NULL: u8 = 0xfb;
 
 impl WireSession {
@@ -30,7 +30,7 @@ impl WireSession {
             return Err(refusal(head));
         }
         while !is_end(self.packets.read().await?) {
-            // What the columns are called was in the question.
+            // Skips the column definitions.
         }
         let mut value = None;
         loop {
@@ -53,7 +53,7 @@ impl WireSession {
         self.packets.command(&[&[COM_QUERY], sql.as_bytes()].concat()).await
     }
 
-    /// Waits until the server has done what it was told.
+    /// Waits for the server's OK packet.
     pub(super) async fn done(&mut self) -> Result<(), Error> {
         let answer = self.packets.read().await?;
         if answer.first() == Some(&OK) { Ok(()) } else { Err(refusal(answer)) }

@@ -1,4 +1,5 @@
-//! The transaction that holds the row of a case, writes the other row, and closes the conflicts.
+//! The transaction in which the conflict resolver locks a row, writes the version that the rule chose, and
+//! closes the row's conflicts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ use crate::apply::{TargetOptions, lenient, orphan_log, recover};
 use crate::ask::Ask;
 use crate::dialect::TAKES_WRITES;
 
-/// Where the row of a case is in its table.
+/// The table and key by which the conflicting row is found.
 pub(super) struct LocatedRow {
     pub(super) shape: Arc<Shape>,
     pub(super) key: Vec<KeyColumn>,
@@ -33,13 +34,13 @@ pub(super) struct LocatedRow {
     pub(super) values: Vec<String>,
 }
 
-/// A transaction that holds the row of a case.
+/// An open transaction that has locked a conflicting row.
 pub(super) struct HeldRow {
     pub(super) seat: Seat,
     pub(super) options: Arc<TargetOptions>,
     pub(super) idle: Idle,
     pub(super) case: OpenCase,
-    /// None: the table is gone, or has another key.
+    /// `None` if the table no longer exists, or has a different key.
     pub(super) found: Option<LocatedRow>,
     pub(super) row: Option<Row>,
     pub(super) position: LogPosition,
@@ -132,7 +133,8 @@ impl HeldRow {
         unreadable(&self.options, &format!("{:?}", self.case.key), what)
     }
 
-    /// Writes the losing row of an entry; None: the table is as it should be.
+    /// Builds the statement that restores the losing row of a conflict record. Returns `None` if nothing
+    /// needs to be written.
     async fn statement(&mut self, entry: u64) -> Result<Result<Option<String>, Why>, TargetError> {
         let kept = "SELECT loser FROM weft.conflict WHERE id = ?";
         let kept: Option<Option<String>> =
@@ -150,7 +152,8 @@ impl HeldRow {
         if kept_for.is_some_and(|columns| !columns.fit(&literals, &found.shape.table, &lineage)) {
             return Ok(Err(Why::DoesNotFit));
         }
-        // Columns that went meanwhile went with their values; those that came keep what they have.
+        // Values of columns that were dropped meanwhile are omitted. Columns that were added keep their
+        // current values.
         let stored = |name: &String| {
             found.shape.table.column(name).is_some_and(|at| !found.shape.table.columns[at].generated)
         };
@@ -165,9 +168,11 @@ impl HeldRow {
         })))
     }
 
+    /// Stores the ruling of one conflict.
+    ///
     /// # Errors
-    /// Another node closed it, or the server is read-only by now, whatever the account may write there:
-    /// then nothing of this transaction may stay.
+    /// Another node has closed the conflict, or the server has become read-only. The transaction must then be
+    /// rolled back.
     async fn close(&mut self, close: &Close) -> Result<(), TargetError> {
         let before = self.rulings.get(&close.entry).copied().unwrap_or(Ruling::Open);
         let parameters = Params::Positional(vec![
@@ -200,7 +205,8 @@ impl HeldRow {
         )))
     }
 
-    /// Open ones beyond what a hearing looks at: so many newer conflicts of one row made them void.
+    /// Closes the open conflicts that are older than those examined. The newer conflicts of the row have
+    /// superseded them.
     async fn close_older(&mut self, ruled: &Ruled) -> Result<(), TargetError> {
         let Some(first) = ruled.closes.iter().map(|close| close.entry).min() else { return Ok(()) };
         let parameters = (
@@ -266,7 +272,7 @@ impl RowHold for HeldRow {
 
     fn release(mut self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            // A session that cannot roll back is dropped, which does it too.
+            // A session that cannot roll back is dropped, which also rolls back.
             let options = self.options.clone();
             if limited(&options, self.simple("ROLLBACK")).await.is_ok() {
                 keep(&self.idle, self.seat);
@@ -275,7 +281,7 @@ impl RowHold for HeldRow {
     }
 }
 
-/// A record as the referee wants it; None: it cannot be read.
+/// Converts a row of `weft.conflict` for the resolver. Returns `None` if it cannot be parsed.
 fn entry(row: &SqlRow) -> Option<Entry> {
     let number = |name: &str| row.get_opt::<Option<u64>, _>(name)?.ok()?;
     let version = |time: &str, origin: &str| {

@@ -1,4 +1,4 @@
-//! The conflict log as people read it.
+//! Lists and searches the conflict log, `weft.conflict`, for display to operators.
 
 use std::collections::BTreeMap;
 
@@ -34,11 +34,11 @@ pub struct ConflictSelection {
     pub value: Option<String>,
     /// Only those with a smaller id.
     pub before: Option<u64>,
-    /// At most so many, the newest first.
+    /// The maximum number of conflicts to return, the newest first.
     pub limit: u32,
 }
 
-/// A conflict as it is on record.
+/// One entry of the conflict log.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ConflictEntry {
     pub id: u64,
@@ -48,23 +48,24 @@ pub struct ConflictEntry {
     /// Full name of the instance that the channel reads from.
     pub source: String,
     pub scn: String,
-    /// None: the entry is a note.
+    /// `None` if the entry is a note.
     pub table: Option<TableName>,
-    /// Names of the primary key's columns; none: the row that lost cannot be written again.
+    /// The names of the primary key's columns. Empty if the losing row cannot be restored.
     pub key: Vec<String>,
     pub incoming: RecordedSide,
     pub local: RecordedSide,
     pub verdict: String,
-    /// The row was skipped. It met no other row, and cannot be written again.
+    /// The row was skipped. It did not conflict with another row, and cannot be restored.
     pub is_discarded: bool,
     pub ruling: Option<String>,
     pub ruled_by: Option<String>,
     /// `inserts`: both rows were inserted; `loss`: a merge did not keep every write.
     pub kind: Option<String>,
     pub merged: Option<MergeAccount>,
-    /// The row that won, where the other was kept, so that it can be asked whether it stands.
+    /// The winning row, if the losing one was saved. It lets the caller check whether the winner is still the
+    /// current row.
     pub winner: Option<RecordedWinner>,
-    /// What an operator skipped, or had written again; there are no rows then.
+    /// Describes a skip or rewind by an operator. Such an entry has no rows.
     pub note: Option<String>,
 }
 
@@ -77,14 +78,14 @@ pub struct RecordedWinner {
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct RecordedSide {
-    /// None: there is none, or it is too long to be shown.
+    /// `None` if there is no row, or it is too long to be shown.
     pub row: Option<Row>,
     pub is_long: bool,
     pub time_us: Option<u64>,
     pub origin: Option<InstanceId>,
 }
 
-/// The row that a table has under some key; None: it has none.
+/// The row that a table currently has for some key, if any.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CurrentRow(Option<Row>);
 
@@ -96,20 +97,20 @@ impl CurrentRow {
 }
 
 impl ServerDocket {
-    /// The conflicts on record at the instance, the newest first. Evictions and harmless differences are among them,
-    /// and changes that an operator skipped.
+    /// Returns the recorded conflicts, the newest first. They include evictions, harmless differences, and
+    /// changes that an operator skipped.
     ///
     /// # Errors
-    /// The instance does not answer.
+    /// The instance does not respond.
     pub async fn log(&self, wanted: &ConflictSelection) -> Result<Vec<ConflictEntry>, TargetError> {
         let options = self.options()?;
         limited(&options, self.read_log(&options, wanted)).await
     }
 
-    /// By channel: how many conflicts of the last 24 hours are on record.
+    /// Counts the conflicts that were recorded in the last 24 hours, by channel.
     ///
     /// # Errors
-    /// The instance does not answer.
+    /// The instance does not respond.
     pub async fn count_of_last_day(&self) -> Result<BTreeMap<String, u64>, TargetError> {
         let options = self.options()?;
         let counting = async {
@@ -118,7 +119,7 @@ impl ServerDocket {
                          table_name <> '' AND verdict NOT IN ('discarded', 'repaired') GROUP BY channel";
             let counts: Vec<(String, u64)> =
                 seat.conn.query(query).await.map_err(|error| failed(&options, &error))?;
-            // How the session ends changes nothing of them.
+            // The result is complete, so an error in disconnecting does not matter.
             let _ = seat.conn.disconnect().await;
             Ok(counts.into_iter().collect())
         };
@@ -182,7 +183,7 @@ impl ServerDocket {
         };
         let mut found: Result<Vec<SqlRow>, Error> =
             seat.conn.exec(query("kind, merged"), Params::Positional(values.clone())).await;
-        // A node of the release before made the table, and nobody has altered it yet.
+        // The table may come from an earlier release, and lack the newer columns.
         for earlier in ["kind", "NULL kind"] {
             if matches!(&found, Err(Error::Server(error)) if error.code == UNKNOWN_COLUMN) {
                 found = seat.conn.exec(query(earlier), Params::Positional(values.clone())).await;
@@ -211,7 +212,7 @@ fn conditions(wanted: &ConflictSelection) -> (String, Vec<Value>) {
     }
     if let Some(value) = &wanted.value {
         let rows = ["incoming", "local"].map(|row| row_condition(row, value, &mut values)).join(" OR ");
-        // What an operator skipped has no row on record, and a text that is no JSON is an error to MySQL.
+        // Notes have plain text instead of rows, and MySQL's JSON functions fail on that.
         conditions.push(format!("CASE table_name WHEN '' THEN FALSE ELSE {rows} END"));
     }
     if let Some(before) = wanted.before {

@@ -1,5 +1,7 @@
-//! Whether a row here is the one that an incoming change was made upon, or the one that it brings. Versions tell the
-//! first, where they are known; else the server compares the values.
+//! Lets the server compare stored rows with the before-image or after-image of incoming changes.
+//!
+//! Row versions normally show whether the writer had seen the stored row. This comparison is for rows whose
+//! versions are unknown, and for detecting lost writes.
 
 use weft_core::binlog::value::Value;
 use weft_core::catalog::Column;
@@ -15,10 +17,11 @@ use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KeyColumn, LiteralRows};
 use crate::apply::values;
 
-/// A table, the columns that its rows are found by, their values, and the requests of each.
+/// A table, its key columns, the key values, and the requests for each key.
 type KeyList<'a> = (&'a Shape, &'a [KeyColumn], LiteralRows<'a>, &'a [&'a Vec<usize>]);
 
-/// The numbers in the list of those rows that are as an image of their first request that has one.
+/// Returns the list indexes of the rows that equal their image. Each row is compared with the first of its
+/// requests that has an image.
 pub(super) async fn rows(
     session: &mut TargetSession,
     (shape, key, literals, requests): KeyList<'_>,
@@ -36,8 +39,8 @@ pub(super) async fn rows(
     Ok(alike)
 }
 
-/// Expressions over the list of keys `k` and the table `t`: 1 where the row is as the image. Each leaves room in a packet for
-/// the keys.
+/// Builds expressions over the key list `k` and the table `t` that are 1 if the row equals the image. Each
+/// leaves room in a packet for the keys.
 fn expressions(
     session: &TargetSession,
     shape: &Shape,
@@ -73,7 +76,8 @@ fn expressions(
     Ok(cases.into_iter().map(|cases| format!("CASE k.i{cases} ELSE 0 END")).collect())
 }
 
-/// None: the table would not hold a value, or they are too long.
+/// Builds the condition that a row has these values. Returns `None` if the table could not store one, or the
+/// condition is too long.
 fn is_alike<'a>(
     shape: &Shape,
     values: impl Iterator<Item = (&'a Column, &'a Value<'a>)>,
@@ -82,7 +86,7 @@ fn is_alike<'a>(
     let mut condition = String::from("1");
     for (column, value) in values {
         let here = shape.table.column(&column.name).map(|at| &shape.table.columns[at]);
-        // What the server computes follows from the rest, and may be missing in images.
+        // Generated columns follow from the others, and may be missing from images.
         let Some(here) = here.filter(|here| !here.generated && !here.is_system()) else { continue };
         let mut literal = String::new();
         ColumnFit::new(column, here).write_compared(&mut literal, value, column).ok()?;
@@ -95,7 +99,7 @@ fn is_alike<'a>(
     Some(condition)
 }
 
-/// Letters that a collation takes for equal are different here.
+/// Builds an exact comparison, which also distinguishes characters that the collation treats as equal.
 fn equals(column: &Column, literal: &str) -> String {
     let name = format!("t.{}", quote(&column.name));
     let kind = column.column_type.as_deref().unwrap_or_default();

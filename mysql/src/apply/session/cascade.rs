@@ -29,13 +29,13 @@ use crate::apply::errors::StepFailure;
 use crate::apply::packed::PackedTable;
 use crate::apply::shape::Shape;
 
-/// How a session reads and writes the tables into which it has cascaded, by table and by the places of some columns.
+/// Caches how a session reads and writes child tables, by table and column indexes.
 #[derive(Default)]
 pub(super) struct ChildLayouts(HashMap<(TableName, Vec<usize>), Arc<ChildLayout>>);
 
 /// Some columns of a table, as if it had no others.
 struct ChildLayout {
-    /// Of the whole table.
+    /// The shape of the whole table.
     shape: Arc<Shape>,
     packed: PackedTable,
     version: Arc<TableVersion>,
@@ -57,7 +57,7 @@ pub(super) async fn carry_out(
     outcome.map_err(|failure| failure.about([&key.parent, &key.child]))
 }
 
-/// The layout of the columns at these places, which rise.
+/// Returns the layout of the columns with these indexes, which must be ascending.
 async fn layout(
     session: &mut TargetSession,
     shape: &Arc<Shape>,
@@ -78,7 +78,7 @@ async fn layout(
     Ok(layout)
 }
 
-/// Where a table has the columns that a key names.
+/// Returns the indexes of a foreign key's columns in the table.
 fn places_of(
     options: &TargetOptions,
     key: &CascadeKey,

@@ -11,13 +11,14 @@ use crate::apply::errors::StepFailure;
 use crate::apply::shape::Shape;
 use crate::ask::Ask;
 
-/// Parts a run into the rows that share a time, each with that time. None: the server's clock counts.
+/// Splits a group into runs of rows with the same time. A time of `None` means that the server's clock is
+/// used.
 pub(super) async fn by_time<'a>(
     session: &mut TargetSession,
     run: &RowGroup<'a>,
     shape: &Shape,
 ) -> Result<Vec<(&'a [RowWrite], Option<Micros>)>, StepFailure> {
-    // Two ways, changes do not arrive in the order of their times.
+    // In a two-way channel, changes do not arrive in the order of their times.
     let is_timed = !session.options.by_version && shape.table.is_versioned() && run.table.is_versioned();
     if !is_timed || !may_set_time(session).await? {
         return Ok(vec![(run.rows, None)]);
@@ -36,7 +37,8 @@ pub(super) fn at(time: Option<Micros>, statement: String) -> String {
     }
 }
 
-/// That depends on `secure_timestamp` and on the account's privileges.
+/// Whether the session may set `timestamp`. That depends on `secure_timestamp` and on the account's
+/// privileges.
 async fn may_set_time(session: &mut TargetSession) -> Result<bool, StepFailure> {
     /// ER_SPECIFIC_ACCESS_DENIED_ERROR and ER_OPTION_PREVENTS_STATEMENT.
     const REFUSED: [u16; 2] = [1227, 1290];

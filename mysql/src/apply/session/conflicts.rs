@@ -1,5 +1,5 @@
-//! The conflict log, `weft.conflict`: written in the transaction that decides, so that it says what
-//! happened and nothing else.
+//! Writes and trims the conflict log, `weft.conflict`. A conflict is recorded in the transaction that
+//! resolves it, so the log shows only what was committed.
 
 use mysql_async::{Error, Value as Sql};
 use weft_core::binlog::value::Value;
@@ -48,20 +48,21 @@ const COLUMNS: [&str; WIDTH] = [
     "merged",
 ];
 const WIDTH: usize = 20;
-/// So many of them are there also where the account could not add the later ones.
+/// The number of columns that exist even if the account could not add the newer ones.
 const NEEDED: usize = 18;
-/// Conflicts of one statement, where a packet holds them.
+/// The maximum number of conflicts in one statement.
 const RECORDS_MAX: usize = 100;
 /// Room for a record's numbers, and for the lengths of its texts.
 const RECORD_SLACK_BYTES: usize = 1 << 10;
-/// Of a statement with more, the driver sends each value by itself: a packet need only hold the longest.
+/// For a larger statement, the driver sends each value separately, so a packet need only hold the longest.
 const SENT_TOGETHER_BYTES_MAX: usize = 1 << 24;
-/// The log is trimmed after so many new rows of a session, so many rows at a time.
+/// A session trims the log after writing `TRIM_EVERY` records, and deletes at most `TRIM_ROWS` at a time.
 const TRIM_EVERY: u64 = 500;
 const TRIM_ROWS: u64 = 2_000;
-/// Where rows are merged, conflicts that lost something stay so many times as long as others.
+/// With the merge rule, conflicts that lost a write are kept this many times as long as others.
 const LOSSES_KEPT_TIMES: u64 = 10;
-/// The others are looked for among so many ids: more than all sessions write between two trims.
+/// Harmless merges are trimmed within a range of this many ids, which is more than all sessions write between
+/// two trims.
 const HARMLESS_LOOKED_AT: u64 = 20_000;
 
 /// Inserts the records.
@@ -98,7 +99,7 @@ fn too_long(session: &TargetSession, record: &ConflictRecord) -> StepFailure {
     session.too_long(table, &format!("a conflicting row of {table}"))
 }
 
-/// Into the columns that the table has.
+/// Inserts the records, without the newer columns if the table lacks them.
 async fn insert_known(session: &mut TargetSession, rows: &[[Sql; WIDTH]]) -> Result<(), StepFailure> {
     let mut result = insert(&mut session.conn, &COLUMNS, rows).await;
     if matches!(&result, Err(Error::Server(error)) if error.code == UNKNOWN_COLUMN) {
@@ -119,8 +120,9 @@ async fn insert(conn: &mut Conn, columns: &[&str], rows: &[[Sql; WIDTH]]) -> Res
     conn.exec_drop(statement, params).await
 }
 
-/// The moments of the incoming row that their columns here have in another zone, as they would have them: a rule compares them
-/// with the local row's. The server is asked only between the `ALTER`s that turn a TIMESTAMP into something else, or the reverse.
+/// Converts the incoming row's times to the zone of the target's columns, because a rule compares them with
+/// the local row's. This queries the server only while one site has changed a column to or from TIMESTAMP and
+/// the other has not.
 async fn moments_here(session: &mut TargetSession, record: &ConflictRecord) -> Result<Row, StepFailure> {
     let table = &record.delivery.tables[usize::from(record.table)];
     let Some(incoming) = record.incoming else { return Ok(Row::new()) };
@@ -145,7 +147,7 @@ fn fields(
     let local = local.unwrap_or_default();
     let counts = !is_relayed_answer(record, &session.shapes.proved(&table.name).table);
     let has_lost = counts && record.has_lost(local.json.is_some(), local.as_incoming);
-    // One way only the source inserts.
+    // In a one-way channel, only the source inserts.
     let both_inserted = session.options.by_version && local.json.is_some() && record.both_inserted();
     let is_of_inserts = both_inserted && (has_lost || record.merged.is_none());
     let kind = if is_of_inserts {
@@ -177,7 +179,7 @@ fn fields(
             record.verdict,
             &local,
         ),
-        // It has no row that lost, and is known by its key all the same.
+        // A merge has no losing row, but its key is still recorded.
         false if record.merged.is_some() => LosingRow::key_only(session, table, &image(record.image)?),
         false => None,
     };
@@ -211,7 +213,8 @@ fn fields(
     ])
 }
 
-/// Has the children of an evicted row looked for after the commit. One way, a copy brings the row back if the source has it.
+/// Notes an evicted row, so that its children are checked after the commit. In a one-way channel, a copy
+/// restores the row if the source has it.
 fn note_eviction(
     session: &mut TargetSession,
     record: &ConflictRecord,
@@ -229,7 +232,7 @@ fn note_eviction(
     session.losses.evicted.entry(table.clone()).or_default().extend(evicted);
 }
 
-/// What writes the row that lost once more, when a rule or an operator wants it.
+/// The data needed to restore the losing row, if a rule or an operator chooses it later.
 struct LosingRow {
     row_key: String,
     /// None: the row was deleted.
@@ -237,8 +240,8 @@ struct LosingRow {
 }
 
 impl LosingRow {
-    /// `key_row`: a row with the key; `local`: the local row as the server gave it. None: a value has no literal, or
-    /// the row is too long to be kept twice.
+    /// `key_row` is any row with the key, and `local` is the stored row. Returns `None` if a value has no
+    /// literal, or the row is too long to be recorded twice.
     fn new(
         session: &TargetSession,
         (table, key_row): (&TableVersion, &[Value<'_>]),
@@ -268,8 +271,8 @@ impl LosingRow {
     }
 }
 
-/// Deletes old records, now and then, in a transaction of its own behind the commit. What goes wrong
-/// here is no concern of the batch, which is committed: the next trim tries again.
+/// Occasionally deletes old records, in a separate transaction after the commit. A failure does not affect
+/// the batch, and the next trim tries again.
 pub(super) async fn trim(session: &mut TargetSession) {
     if session.conflicts_written < TRIM_EVERY {
         return;
@@ -283,7 +286,8 @@ pub(super) async fn trim(session: &mut TargetSession) {
     let kept = if merges { LOSSES_KEPT_TIMES * max } else { max };
     let mut result =
         session.conn.exec_drop(oldest, (SKIPPED, REWOUND, Ruling::Open.as_str(), kept, TRIM_ROWS)).await;
-    // A row that many write is merged all day long: that must not push out what was lost.
+    // A frequently written row is merged constantly, and those records must not push out the records of lost
+    // writes.
     if merges && result.is_ok() {
         let harmless = format!(
             "DELETE FROM weft.conflict WHERE verdict = ? AND kind IS NULL AND id BETWEEN CAST({NEWEST} AS SIGNED) - {} AND \

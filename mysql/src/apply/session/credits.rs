@@ -1,4 +1,5 @@
-//! `weft.credit`: what merged rows hold [on credit](Credit). It commits with them, and is theirs who has locked the row.
+//! Reads and writes `weft.credit`, which stores the [credits](Credit) of merged rows. A credit commits
+//! together with its row, and the row's lock protects it.
 
 use std::collections::HashMap;
 
@@ -12,7 +13,7 @@ use crate::apply::errors::StepFailure;
 use crate::apply::sql::{KEYS_MAX, text_literal};
 use crate::ask::Ask;
 
-/// Credits that were never settled are looked for after so many new ones of a session.
+/// A session trims credits that were never settled after writing this many new ones.
 const TRIM_EVERY: usize = 500;
 
 /// What a session has written since it trimmed the table.
@@ -22,14 +23,14 @@ pub(super) struct CreditsWritten {
     horizon: Micros,
 }
 
-/// The answer is parallel to the keys.
+/// Returns one result for each key, in order.
 pub(super) async fn read(
     session: &mut TargetSession,
     keys: &[KeyHash],
 ) -> Result<Vec<Option<Credit>>, StepFailure> {
     let mut found: HashMap<String, String> = HashMap::new();
     for some in keys.chunks(KEYS_MAX) {
-        // With a lock, as a plain read may be of the time when the transaction began.
+        // A locking read is needed, because a plain one may see an old snapshot.
         let statement = format!(
             "SELECT key_hash, body FROM weft.credit WHERE key_hash IN ({}) FOR UPDATE",
             list(some.iter())
@@ -73,7 +74,7 @@ pub(super) async fn write(
                 .push(format!("REPLACE INTO weft.credit (key_hash, opened, body) VALUES {}", open.join(",")));
         }
         session.ask(&statements.join("; "), "writing credits").await.map_err(|failure| match failure {
-            // The rows are written already, and are not written twice.
+            // The rows are already written and must not be written twice, so the whole batch restarts.
             StepFailure::LockTimedOut => StepFailure::Deadlock,
             other => other,
         })?;
@@ -86,8 +87,8 @@ fn list<'a>(keys: impl Iterator<Item = &'a KeyHash>) -> String {
     keys.map(|key| format!("'{key:?}'")).collect::<Vec<_>>().join(",")
 }
 
-/// Deletes those that are older than the conflict window, now and then, behind a commit. The next trim tries again where
-/// this one fails.
+/// Occasionally deletes credits that are older than the conflict window, after a commit. If that fails, the
+/// next trim tries again.
 pub(super) async fn trim(session: &mut TargetSession) {
     if session.credits.count < TRIM_EVERY {
         return;

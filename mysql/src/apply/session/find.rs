@@ -23,16 +23,16 @@ use crate::apply::values::{decode, key_literal, literal, row_number};
 use crate::apply::{TargetOptions, exact, json, mapping};
 use crate::key_match::{KeyMatch, values_max};
 
-/// A row that is longer as JSON, in bytes, is written again for a rule alone, and not for an operator: whoever keeps it
-/// twice may meet the longest packet that the server takes.
+/// A row whose JSON is longer than this many bytes is saved only for a conflict rule, and not for an operator
+/// to restore. Recording it twice could exceed the server's packet limit.
 pub(super) const KEPT_BYTES_MAX: usize = 1 << 20;
 
-/// Requests that one statement can answer: the same table by the same columns.
+/// Identifies the requests that can share one statement: those for the same table and columns.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct KeyQuery {
     table: TableName,
     columns: Vec<(String, KeyMatch)>,
-    /// A secondary key: the answer is the row that holds the value.
+    /// The columns are a secondary unique key, and the result is the row that holds the value.
     by_unique: bool,
 }
 
@@ -40,7 +40,7 @@ struct KeyQuery {
 /// sessions that lock the same rows lock them in the same order.
 type KeyRequests = BTreeMap<Vec<String>, Vec<usize>>;
 
-/// Locks the rows; the answer is parallel to them.
+/// Locks the rows, and returns one result for each, in order.
 pub(super) async fn lock(session: &mut TargetSession, rows: &[LockRow]) -> Result<Vec<Found>, StepFailure> {
     let mut found = vec![Found::No; rows.len()];
     for (asked, keys) in group(session, rows)? {
@@ -98,13 +98,14 @@ pub(super) async fn listed_keys(
 /// A row as it was read for the conflict log.
 #[derive(Debug, Clone, Default)]
 pub(super) struct RowRead {
-    /// As a JSON object of texts; None: no row was there.
+    /// The row as a JSON object of strings, or `None` if it does not exist.
     pub json: Option<String>,
-    /// As a JSON object of SQL literals; None: no row was there, or it is too long: for an operator, or for a packet.
+    /// The row as a JSON object of SQL literals. `None` if it does not exist, or exceeds [`KEPT_BYTES_MAX`]
+    /// or a packet.
     pub exact: Option<String>,
-    /// It is as the image that it was to be compared with.
+    /// The row equals the request's before-image.
     as_before: bool,
-    /// It is as the image that it was found by. Asked of the tables of `alert_losses` alone.
+    /// The row equals the incoming image. This is checked only for the tables of `alert_losses`.
     pub as_incoming: bool,
 }
 
@@ -118,7 +119,7 @@ impl RowRead {
     }
 }
 
-/// The rows as they are now; the answer is parallel to the requests.
+/// Reads the current rows, and returns one result for each request, in order.
 pub(super) async fn read(session: &mut TargetSession, rows: &[ReadRow]) -> Result<Vec<RowRead>, StepFailure> {
     let mut read = vec![RowRead::default(); rows.len()];
     let to_find: Vec<LockRow> = rows.iter().map(|row| row.row.clone()).collect();
@@ -159,7 +160,8 @@ pub(super) async fn read(session: &mut TargetSession, rows: &[ReadRow]) -> Resul
     Ok(read)
 }
 
-/// Versions are looked up by key hash: a row that has another one here would be decided without them.
+/// Checks that keys hash alike at the source and the target. Otherwise a row's versions would not be found,
+/// and its conflicts would be decided without them.
 fn hashes_meet<'a>(
     options: &TargetOptions,
     rows: impl Iterator<Item = &'a LockRow>,
@@ -192,7 +194,7 @@ fn hashes_meet<'a>(
     Ok(())
 }
 
-/// The answer for those of these rows that are there.
+/// The result to report for those of these rows that exist.
 fn as_found<'a>(
     session: &mut TargetSession,
     rows: impl Iterator<Item = &'a LockRow>,
@@ -236,8 +238,8 @@ fn key_columns(
     Ok(key)
 }
 
-/// Values of a unique key with a NULL in it are held by nobody and left out. So are those that no image shows, and keys
-/// that the target lacks.
+/// Groups the requests by table and key. It omits unique values that contain NULL, which never collide, as
+/// well as values that images lack and keys that the target lacks.
 fn group(session: &TargetSession, rows: &[LockRow]) -> Result<BTreeMap<KeyQuery, KeyRequests>, StepFailure> {
     let options = &session.options;
     let mut groups: BTreeMap<KeyQuery, KeyRequests> = BTreeMap::new();
@@ -269,7 +271,8 @@ fn group(session: &TargetSession, rows: &[LockRow]) -> Result<BTreeMap<KeyQuery,
     Ok(groups)
 }
 
-/// The keys as the target has them, where their columns have other types there: a TIMESTAMP as the DATETIME of its zone.
+/// Converts key values whose columns have other types at the target, such as a TIMESTAMP that is a DATETIME
+/// there.
 fn converted(
     options: &TargetOptions,
     asked: &KeyQuery,

@@ -1,4 +1,5 @@
-//! Rows that are read whole as they are locked, to be [merged](weft_core::sink::merge) with what comes.
+//! Locks rows and reads all their columns, so that they can be [merged](weft_core::sink::merge) with incoming
+//! changes.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,18 +20,18 @@ use crate::apply::values::{printed_values, row_number};
 use crate::ask::Ask;
 use crate::conn::Conn;
 
-/// The tables whose rows a session has read.
+/// Caches the layouts of the tables whose rows a session has read.
 #[derive(Default)]
 pub(super) struct HeldTables {
     packed: HashMap<TableName, Arc<PackedTable>>,
-    /// Read with each of those.
+    /// Read together with each entry of `packed`.
     derivations: HashMap<TableName, Derivations>,
-    /// With the version of the source's table that it was made for last.
+    /// Each description, with the version of the source's table for which it was last built.
     described: HashMap<TableName, (Arc<TableVersion>, Arc<HeldTable>)>,
 }
 
-/// Locks the rows with these keys, and gives the number of each that is there; with the row, where its request wants that.
-/// One statement does both, so that all sessions lock in one order.
+/// Locks the rows with these keys. Returns the index of each existing row, and the row itself if its request
+/// asks for that. One statement does both, so that all sessions lock in the same order.
 pub(super) async fn lock(
     session: &mut TargetSession,
     shape: &Arc<Shape>,
@@ -49,7 +50,7 @@ pub(super) async fn lock(
             .for_each(|(key, request)| key.push(u8::from(reads(request)).to_string()));
         packed.printed_if(&format!("k.k{}", key.len()))
     };
-    // Now, while the requests are in the cache: behind the server's answer each would be fetched from memory.
+    // This is done now, while the requests are still in the CPU cache.
     let mut last: Option<(&Arc<TableVersion>, Arc<HeldTable>)> = None;
     let mut tables = Vec::with_capacity(requests.len());
     for request in requests {
@@ -73,7 +74,7 @@ pub(super) async fn lock(
     Ok(found)
 }
 
-/// How the rows of the table are read, which `first` is a request for.
+/// Returns the layout in which the table's rows are read. `first` is a request for that table.
 async fn packed(
     session: &mut TargetSession,
     first: &LockRow,
@@ -118,7 +119,7 @@ async fn derivations(conn: &mut Conn, table: &TableVersion) -> Result<Derivation
     Ok(Derivations { expressions, utc_offsets_s: offsets.unwrap_or_default().into() })
 }
 
-/// The table as the engine is told of it, with the answer to `request`.
+/// Describes the table for the applier, to accompany the result of `request`.
 fn described(session: &mut TargetSession, request: &LockRow, packed: &PackedTable) -> Arc<HeldTable> {
     let (source, shape) = (&request.delivery.tables[usize::from(request.table)], &packed.shape);
     let known = session.held.described.get(&shape.table.name);

@@ -1,8 +1,8 @@
-//! The row that holds the value of a unique key, read as the event that deletes it.
+//! Finds the row that holds a unique value which an incoming row needs, and builds the event or statement
+//! that evicts it.
 //!
-//! The engine deletes it, and other sites may have to, so it must be an image like any other: the
-//! values are read as the server prints them and packed into the binlog's layout of the source's
-//! table.
+//! Other sites may have to delete that row too, so it must be an ordinary row image. Its values are read as
+//! text, and encoded in the binlog layout of the source's table.
 
 use std::sync::Arc;
 
@@ -28,8 +28,8 @@ use crate::apply::sql::{self, KeyColumn};
 use crate::apply::values::{decode, printed_values, row_number};
 use crate::key_match::KeyMatch;
 
-/// Locks and reads the holders; with the number of the value in `literals`. `requests` has one for each
-/// value: the table version of the first is the layout.
+/// Locks and reads the rows that hold the values, and returns each with its index in `literals`. `requests`
+/// has one entry for each value, and the first one's table version gives the layout.
 pub(super) async fn read(
     session: &mut TargetSession,
     requests: &[&LockRow],
@@ -62,7 +62,7 @@ pub(super) async fn read(
     let mut holders = Vec::with_capacity(rows.len());
     for row in rows {
         let number = row_number(&session.options, &row, literals.len())?;
-        // It is found by its primary key.
+        // Only the primary key is needed to delete the row.
         let may_omit = |column| !table.primary_key.contains(&column);
         let image = pack::image(&table.columns, &printed_values(row, 1), may_omit).map_err(|error| {
             let reason = StopCode::RowRejected.because(format!(

@@ -57,7 +57,8 @@ pub(super) async fn change(
     }
 }
 
-/// False: none of the rows is changed, because one was not found or they must be replayed singly.
+/// Applies the rows as row events. Returns false, with nothing changed, if one was not found or they must be
+/// applied one at a time.
 async fn replay(
     session: &mut TargetSession,
     run: &RowGroup<'_>,
@@ -76,7 +77,7 @@ async fn replay(
     }
 }
 
-/// False: the row was not found.
+/// Applies one change as SQL. Returns false if the row was not found.
 async fn by_sql(
     session: &mut TargetSession,
     (run, shape, mapping): (&RowGroup<'_>, &Shape, &Mapping<'_>),

@@ -1,4 +1,5 @@
-//! What the conflicts of a transaction have lost. It is told behind the commit, as what is rolled back is met again.
+//! Collects the writes that a transaction's conflicts have lost. They are logged and counted after the
+//! commit, because a transaction that is rolled back has the same conflicts again.
 
 use std::collections::BTreeMap;
 
@@ -12,11 +13,11 @@ use crate::apply::TargetOptions;
 pub(super) struct Losses {
     /// Conflicts of two rows that were both inserted.
     pub inserts: u64,
-    /// Merged rows of which something was left out, as it did not fit.
+    /// Merged rows from which a value was omitted because it did not fit.
     pub unfit: u64,
     /// Rows of the tables of `alert_losses` that lost something, each with its primary key as JSON.
     pub watched: Vec<(TableName, String)>,
-    /// Rows that were evicted two ways, by table.
+    /// Rows that were evicted in a two-way channel, by table.
     pub evicted: BTreeMap<TableName, Vec<EvictedRow>>,
 }
 

@@ -1,7 +1,8 @@
-//! One way, a row whose key changes takes along what it has in columns that only the target has.
+//! Preserves the values of target-only columns when a row's primary key changes in a one-way channel.
 //!
-//! It is deleted and inserted all the same: each key has a version of its own, and one event would give both the same to
-//! whoever reads this target. Two ways nothing goes along: the write that brought the value loses to the delete, on record.
+//! The row is still deleted and inserted, because each key has its own version, and a single event would give
+//! both keys the same one when this target is captured. In a two-way channel nothing is preserved: the write
+//! that set the value loses to the delete, and is recorded in the conflict log.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,12 +19,12 @@ use crate::apply::mapping::Mapping;
 use crate::apply::shape::Shape;
 use crate::apply::values;
 
-/// Of the rows that one step has deleted under their old keys and not yet inserted, by their changes.
+/// The values of rows that a step has deleted under their old keys and not yet inserted, by change.
 #[derive(Default)]
 pub(super) struct MovedValues(HashMap<(usize, u32), Vec<String>>);
 
 impl MovedValues {
-    /// Reads those of the moves in a run, before it deletes their rows.
+    /// Reads the values of the rows in a group whose keys change, before those rows are deleted.
     pub(super) async fn read(
         &mut self,
         session: &mut TargetSession,
@@ -46,7 +47,8 @@ impl MovedValues {
         for (number, mut literals) in
             own_values::read(session, &run.table.name, mapping, &columns, &asked).await?
         {
-            // As at any other update: somebody may look for changed rows by such a column.
+            // `ON UPDATE CURRENT_TIMESTAMP` columns change as in any other update, because applications may
+            // find changed rows by them.
             let value = |column: &&Column| match shape.follow_clock.contains(&column.name) {
                 true => now(column),
                 false => literals.remove(&column.name).flatten().unwrap_or_else(|| "NULL".to_owned()),
@@ -56,7 +58,7 @@ impl MovedValues {
         Ok(())
     }
 
-    /// What the row that this inserts brings along, parallel to [`Mapping::only_there`].
+    /// Returns the preserved values for this inserted row, in the order of [`Mapping::only_there`].
     pub(super) fn take(&mut self, row: &RowWrite) -> Option<Vec<String>> {
         self.0.remove(&change_of(row))
     }

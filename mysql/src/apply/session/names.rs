@@ -1,4 +1,5 @@
-//! Gives the rows of a step [the target's names](weft_core::sink::names) for their columns. All that follows goes by name.
+//! Renames the columns of a step's rows to [the target's names](weft_core::sink::names), because all later
+//! code matches columns by name.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,10 +17,10 @@ use crate::apply::TargetOptions;
 use crate::apply::errors::StepFailure;
 use crate::apply::shape::Shape;
 
-/// Of a table's versions so many are remembered.
+/// The number of versions that are cached for each table.
 const VERSIONS_MAX: usize = 8;
 
-/// What a session has worked out of each table.
+/// A session's cache of renamed table versions.
 #[derive(Default)]
 pub(super) struct KnownNames(HashMap<TableName, TableNames>);
 
@@ -31,7 +32,8 @@ struct TableNames {
 
 struct NamedVersion {
     source: Arc<TableVersion>,
-    /// It holds for rows from then on: what lingers ends with time.
+    /// The entry is valid for rows written from this time on. An old column name is accepted only for a
+    /// limited time.
     written: Micros,
     renamed: Option<Arc<TableVersion>>,
 }
@@ -39,11 +41,11 @@ struct NamedVersion {
 /// A version of a table in a step.
 struct UsedVersion {
     table: Arc<TableVersion>,
-    /// Of its oldest row; None: its rows were read from a table, whose names are the present ones.
+    /// The time of its oldest row. `None` if its rows were read from a table, and so have the current names.
     written: Option<Micros>,
 }
 
-/// Has the shapes of the step's tables, and renames what is called otherwise in them.
+/// Loads the shapes of the step's tables, and renames the columns that have other names at the target.
 pub(super) async fn meet(session: &mut TargetSession, step: &mut Step) -> Result<(), StepFailure> {
     let (used, rows) = versions_of(step);
     if rows > 0 {
@@ -74,7 +76,7 @@ pub(super) async fn at_target(
     Ok(renamed.unwrap_or_else(|| Arc::clone(table)))
 }
 
-/// And the number of its rows.
+/// Returns the table versions that the step uses, and the number of its rows.
 fn versions_of(step: &mut Step) -> (Vec<UsedVersion>, usize) {
     let (mut used, mut rows): (Vec<UsedVersion>, usize) = (Vec::new(), 0);
     step.each_row(|delivery, table| {
@@ -106,7 +108,7 @@ fn replace(step: &mut Step, renamed: &[(Arc<TableVersion>, Arc<TableVersion>)]) 
 }
 
 impl KnownNames {
-    /// Whether the events of this version have other names than it has.
+    /// Whether this version was renamed, so that its events have other column names.
     pub(super) fn is_renamed(&self, table: &TableVersion) -> bool {
         let mut versions = self.0.get(&table.name).into_iter().flat_map(|known| &known.versions);
         versions.any(|one| one.renamed.as_deref().is_some_and(|renamed| std::ptr::eq(renamed, table)))
@@ -119,7 +121,7 @@ impl KnownNames {
         if !Arc::ptr_eq(&known.shape, &shape) {
             *known = anew();
         } else if known.lineage != lineage {
-            // Rows are locked and read before the target's binlog is waited for, which may then tell of an ALTER.
+            // The target's binlog is awaited after rows are locked and read, and it may then reveal an ALTER.
             *known = anew();
             return Err(StepFailure::Reshaped);
         }

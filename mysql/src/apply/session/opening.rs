@@ -1,4 +1,5 @@
-//! Opens a shard's session: at the server that was recovered, with the shard's lock, under its epoch.
+//! Opens a shard's session. It checks that the server is the one that was recovered, takes the shard's lock,
+//! and checks the epoch.
 
 use std::sync::Arc;
 
@@ -20,13 +21,13 @@ use crate::apply::{OurConnections, TargetOptions, lock, recover, working};
 use crate::ask::Ask;
 use crate::conn::Conn;
 
-/// Who a session writes for, and where.
+/// The shard for which a session writes, and the recovery that it belongs to.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::apply) struct Owner {
     pub(in crate::apply) shard: u16,
-    /// What the recovery raised the marks to.
+    /// The epoch to which the recovery raised the marks.
     pub(in crate::apply) epoch: Epoch,
-    /// The server that it did that at.
+    /// The server on which the recovery ran.
     pub(in crate::apply) server_id: u32,
 }
 
@@ -42,7 +43,8 @@ pub(in crate::apply) async fn open(
     let Owner { shard, epoch, server_id } = owner;
     let mut conn = options.connect_marking().await?;
     let id = u64::from(conn.id());
-    // Ours before it holds the lock, so that we never take it for another owner's.
+    // The id is registered before the session takes the lock, so that it is never mistaken for another
+    // owner's.
     lock::lock_ids(&ours).insert(id);
     let ready = working::answered(&options, id, prepare(&mut conn, &options, owner)).await;
     let ServerLimits { packet_bytes, undoes_all, replayer } = match ready {
@@ -84,23 +86,23 @@ pub(in crate::apply) async fn open(
     })
 }
 
-/// What a session finds out of its server.
+/// The server's limits and capabilities, as a new session finds them.
 struct ServerLimits {
-    /// Bytes of a statement.
+    /// The maximum size of a statement.
     packet_bytes: usize,
     undoes_all: bool,
     /// What may be replayed.
     replayer: Replayer,
 }
 
-/// Settings, lock and epoch.
+/// Sets up the session, takes the shard's lock and checks the epoch.
 async fn prepare(
     conn: &mut Conn,
     options: &TargetOptions,
     Owner { shard, epoch, server_id }: Owner,
 ) -> Result<ServerLimits, TargetError> {
     let failed = |error| TargetError::from(options.failure(&error, "opening a session"));
-    // The address may lead elsewhere since: nothing that the recovery found is true there.
+    // If the address now leads to another server, the results of the recovery do not apply.
     let asked = "SELECT @@global.server_id, @@global.innodb_rollback_on_timeout";
     let answers: Option<(u32, bool)> = conn.query_first(asked).await.map_err(failed)?;
     let Some((_, undoes_all)) = answers.filter(|(answers, _)| *answers == server_id) else {
@@ -131,7 +133,7 @@ async fn prepare(
     }
     let [packet_bytes, sql_log_bin, format] =
         conn.variables(["max_allowed_packet", "sql_log_bin", "binlog_format"]).await.map_err(failed)?;
-    // Least that a server can have.
+    // The fallback is the smallest value that a server allows.
     let packet_bytes = packet_bytes.parse().unwrap_or(1024);
     recover::refuse_without_rows(options, &sql_log_bin, &format)?;
     if options.sql_only || !conn.replays_faithfully().await.map_err(failed)? {

@@ -1,5 +1,5 @@
-//! Merged rows are written behind a savepoint and taken back: only the server knows what its CHECKs say of them, and what
-//! it computes from them.
+//! Tests merged rows by writing them after a savepoint and rolling back. Only the server can evaluate their
+//! CHECK constraints and generated columns.
 
 use std::slice::from_ref;
 use std::sync::Arc;
@@ -11,7 +11,8 @@ use crate::apply::errors::StepFailure;
 use crate::apply::mapping::Mapping;
 use crate::apply::{sql, values};
 
-/// The answer is parallel to the rows. After any failure but a broken CHECK the transaction must be rolled back.
+/// Returns one result for each row, in order. After any failure except a violated CHECK, the transaction must
+/// be rolled back.
 pub(super) async fn rehearse(
     session: &mut TargetSession,
     rows: &[LockRow],
@@ -33,7 +34,7 @@ pub(super) async fn rehearse(
     broken.map_or(Ok(found), |reason| Err(StepFailure::BreaksCheck { merged, reason }))
 }
 
-/// By an update where that tells enough, which leaves other rows and the triggers of other statements alone.
+/// Tries an UPDATE first, which touches no other rows and fires only update triggers. Falls back to REPLACE.
 async fn write(session: &mut TargetSession, row: &LockRow) -> Result<(), StepFailure> {
     let (options, table) = (Arc::clone(&session.options), &row.delivery.tables[usize::from(row.table)]);
     let shape = session.shape(&table.name).await?;
@@ -44,7 +45,7 @@ async fn write(session: &mut TargetSession, row: &LockRow) -> Result<(), StepFai
     let update = sql::update(&table.name, &mapping.key, &key, &mapping.columns, &literals);
     match session.write_rows(&update, &doing).await {
         Ok(answers) if answers.iter().all(|(found, _)| *found == 1) => return Ok(()),
-        // Keys are looked at last.
+        // The server checks unique keys last, so the constraints have passed.
         Err(StepFailure::DuplicateKey) if row.by != LockBy::Reading => return Ok(()),
         Ok(_) | Err(StepFailure::DuplicateKey) => {}
         Err(other) => return Err(other.of_merged_row(&shape.table).about([&table.name])),

@@ -1,5 +1,8 @@
-//! Row-event replay: the raw images go to the target in `BINLOG` statements and get there the
-//! semantics of a native replica: no triggers, no automatic values, no checks of foreign keys.
+//! Applies rows as row events, by sending their images to the target in `BINLOG` statements. This is called
+//! replay.
+//!
+//! It behaves like a native replica: no triggers fire, no automatic values are set, and foreign keys are not
+//! checked.
 
 use std::sync::Arc;
 
@@ -21,26 +24,26 @@ use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::dialect::Dialect;
 
-/// Bytes of one `BINLOG` statement's text at most; less where the server takes less. Both sides go over a text several
-/// times, which costs less while it is in the processor's cache.
+/// The maximum length of a `BINLOG` statement, unless the server's limit is lower. Both sides scan the text
+/// several times, which is faster while it fits into the CPU cache.
 const STATEMENT_BYTES_MAX: usize = 1 << 20;
-/// Rows that are written before it is seen whether a statement is whole.
+/// The number of rows that are added before checking whether a statement is full.
 const ROWS_AT_ONCE: usize = 32;
 /// Room for the words around the base64 text, and for the packet's head.
 const SLACK_BYTES: usize = 1 << 10;
 
-/// What the session knows of replaying.
+/// A session's state for replaying row events.
 #[derive(Debug)]
 pub(super) struct Replayer {
-    /// Greatest statement in bytes; None: rows may not be replayed here.
+    /// The maximum statement length in bytes, or `None` if this session may not replay.
     limit_bytes: Option<usize>,
-    /// Kept for its memory.
+    /// Kept to reuse its buffers.
     builder: ReplayBuilder,
     flavour: Flavour,
-    /// The format description event that the server reads the next rows under. MySQL has one for all:
-    /// a session that gets another can give its transaction no GTID any more.
+    /// The format description event that the session last sent. MySQL gets only one for all rows, because a
+    /// second one would leave the session unable to assign its transaction a GTID.
     format: Option<Arc<[u8]>>,
-    /// The format that was looked at last, and who writes it.
+    /// The format that was parsed last, and the dialect of the server that wrote it.
     seen: Option<(Arc<[u8]>, Dialect)>,
     is_denied: bool,
 }
@@ -76,7 +79,7 @@ impl Replayer {
                     && allowed(conn, "SET SESSION gtid_next = 'AUTOMATIC'").await?
                     && allowed(conn, &format).await?;
                 if ready {
-                    // The format left it undetermined.
+                    // The format description event has left `gtid_next` undefined.
                     conn.query_drop("SET SESSION gtid_next = 'AUTOMATIC'").await?;
                 }
                 ready
@@ -95,9 +98,9 @@ impl Replayer {
         self.limit_bytes.is_some()
     }
 
-    /// Whether rows that were logged under this format may be replayed here: rows events have the layout of their
-    /// server's flavour. `keeps_generated`: the table keeps what it is given for columns that are generated at
-    /// the source.
+    /// Whether rows that were logged under this format can be replayed, which requires a source of the same
+    /// flavour. `keeps_generated` means that the target stores the given values for columns that are
+    /// generated at the source.
     pub(super) fn takes(&mut self, format: &Arc<[u8]>, keeps_generated: bool) -> bool {
         let Some(source) = self.source(format) else { return false };
         self.may_replay()
@@ -105,7 +108,7 @@ impl Replayer {
             && !(keeps_generated && source.leaves_generated_out())
     }
 
-    /// Who writes this format.
+    /// Returns the dialect of the server that wrote this format description event.
     pub(super) fn source(&mut self, format: &Arc<[u8]>) -> Option<Dialect> {
         if let Some((seen, source)) = &self.seen
             && (Arc::ptr_eq(seen, format) || seen == format)
@@ -118,7 +121,8 @@ impl Replayer {
     }
 }
 
-/// MariaDB looks at the account's rights before it looks at what is to be replayed: nothing.
+/// Tests the privilege with an empty `BINLOG` statement. MariaDB checks privileges before it parses the
+/// events.
 async fn has_replay_right(conn: &mut Conn) -> Result<bool, Error> {
     /// ER_SPECIFIC_ACCESS_DENIED_ERROR.
     const DENIED: u16 = 1227;
@@ -156,9 +160,10 @@ pub(super) async fn replay(session: &mut TargetSession, runs: &[RowGroup<'_>]) -
     let mut next = statements.next()?;
     while let Some(statement) = next {
         session.ahead.replay(statement.len());
-        // The server answers a replay as if nothing followed it in one text: it goes last.
+        // A `BINLOG` statement must be the last in its request, because the server replies as if nothing
+        // followed it.
         let run = session.ask(&statement, &doing);
-        // The server is at work before the next statement is written.
+        // The next statement is built while the server runs this one.
         let (result, following) = tokio::join!(biased; run, async { statements.next() });
         session.ahead.replayed();
         result.map_err(|failure| failure.about(runs.iter().map(|run| &run.table.name)))?;
@@ -196,11 +201,11 @@ pub(super) async fn replay_children(
     Ok(())
 }
 
-/// Writes the statements for some runs, one when it is asked for.
+/// Builds the `BINLOG` statements for some row groups, one at a time.
 struct Statements<'a> {
-    /// Of the target, for messages.
+    /// Names the target in messages.
     place: String,
-    /// Those that are not written yet; of the first one, rows from `row` on.
+    /// The groups that remain. The first one continues at `row`.
     runs: &'a [RowGroup<'a>],
     row: usize,
     builder: ReplayBuilder,

@@ -1,11 +1,11 @@
-//! What both ways of writing rows take.
+//! The group of rows that is written at once, either as row events or as SQL.
 
 use std::sync::Arc;
 
 use weft_core::catalog::TableVersion;
 use weft_core::sink::step::RowWrite;
 
-/// Rows that follow each other, of one version of one table, written in one way.
+/// Consecutive rows with the same table version and the same kind of write.
 pub(super) struct RowGroup<'a> {
     pub table: Arc<TableVersion>,
     pub rows: &'a [RowWrite],

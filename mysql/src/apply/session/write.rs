@@ -1,5 +1,5 @@
-//! Writes rows: by replay where the source's images fit the target's table, else by SQL, where
-//! columns meet by name.
+//! Writes a step's rows to the target. They are applied as row events if the source's images fit the target's
+//! table, and otherwise as SQL statements that match columns by name.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ pub(super) async fn write(session: &mut TargetSession, rows: &[RowWrite]) -> Res
     require_order(session, &runs)?;
     runs.iter().try_for_each(|(_, shape)| session.cascades.require_same(&session.options, shape))?;
     let (mut step, mut moved) = (StepWrites::new(rows), MovedValues::default());
-    // Runs for one replay: same format description event.
+    // Consecutive groups with the same format description event are replayed together.
     let mut replayed: Vec<RowGroup<'_>> = Vec::new();
     for (rows, shape) in runs {
         let table = Arc::clone(table_of(&rows[0]));
@@ -71,7 +71,8 @@ pub(super) async fn write(session: &mut TargetSession, rows: &[RowWrite]) -> Res
     row_events::replay(session, &replayed).await
 }
 
-/// The rows of a copy have no order.
+/// Checks that the scheduler's ordering is safe for the target's tables. Copied rows need no order, and are
+/// exempt.
 fn require_order(session: &TargetSession, runs: &[(&[RowWrite], Arc<Shape>)]) -> Result<(), StepFailure> {
     let logged = runs.iter().filter(|(rows, _)| rows[0].delivery.is_logged());
     let tables = logged.map(|(rows, shape)| (&**table_of(&rows[0]), &shape.table));
@@ -124,7 +125,8 @@ async fn by_sql(
                 let before = image(before)?;
                 let (key, (mut values, dropped)) =
                     (mapping.key_literals(&before)?, mapping.row(&image(after)?)?);
-                // The target may hold the old value under another name: to take it away is a change too.
+                // The target may store the old value under another column name, so removing it is a change
+                // too.
                 mapping.leave_out(&before)?;
                 session.unsettled.values_dropped += dropped;
                 vec![match kept {
@@ -134,7 +136,8 @@ async fn by_sql(
                         kept::update_with_placeholder(one, shape, &mapping, &key, values)
                     }
                     [] => {
-                        // A column that follows the clock would change here alone, unless it is set to what it is.
+                        // An `ON UPDATE CURRENT_TIMESTAMP` column would change only at this site, unless it
+                        // is set to itself.
                         values.extend(mapping.filled.iter().map(|(name, _)| quote(name)));
                         sql::update(&table.name, &mapping.key, &key, &columns, &values)
                     }
@@ -149,7 +152,7 @@ async fn by_sql(
                 vec![holder::delete(session, (&**table, shape), &mapping, unique, &image(span)?)?]
             }
         };
-        // Brackets, commas and numbers too.
+        // The estimate includes parentheses, commas and row numbers.
         let row_bytes = literals.iter().map(|literal| literal.len() + 1).sum::<usize>() + 16;
         let has_other_columns = statements.last().is_some_and(|last| last.len() != literals.len());
         let goes_alone = literals.iter().any(|literal| lenient::is_needed(literal));
@@ -157,15 +160,15 @@ async fn by_sql(
             run_checked(session, (run, time), &mapping, &std::mem::take(&mut statements), number).await?;
             bytes = 0;
         }
-        // It leaves no room for the next one.
+        // A row that must be sent alone counts as a full statement.
         bytes += if goes_alone { bytes_max } else { row_bytes };
         statements.push(literals);
     }
     run_checked(session, (run, time), &mapping, &statements, run.rows.len()).await
 }
 
-/// Writes the rows of the run that end before `end`. Where merged ones break a CHECK, finds out which: what is written
-/// meanwhile is taken back with the rest.
+/// Writes the rows of the group that end before `end`. If merged rows violate a CHECK, writes them one at a
+/// time to find out which. Those writes are rolled back with the rest.
 async fn run_checked(
     session: &mut TargetSession,
     (run, time): (&RowGroup<'_>, Option<Micros>),
@@ -182,7 +185,7 @@ async fn run_checked(
             Err(StepFailure::BreaksCheck { .. }) => {
                 merged.extend(write.delivery.transaction.rows().map(|rows| rows.rows[0].key));
             }
-            // It is met again, once these fit.
+            // A duplicate key occurs again on the retry, and is handled then.
             Ok(()) | Err(StepFailure::DuplicateKey) => {}
             Err(other) => return Err(other),
         }

@@ -1,4 +1,4 @@
-//! What all sessions of a target know of its tables.
+//! The cache of table shapes that all sessions of a target share.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::apply::errors::StepFailure;
 use crate::collation::KnownCollations;
 use crate::definition::create_table::DefinitionDigest;
 
-/// Shapes by table, shared by all sessions of a target. Their definitions make a stale one harmless.
+/// Shapes by table. Stale entries are detected by their table-definition digest.
 #[derive(Debug, Default)]
 pub(in crate::apply) struct KnownShapes {
     shapes: Mutex<BTreeMap<TableName, Known>>,
@@ -23,13 +23,13 @@ pub(in crate::apply) struct KnownShapes {
 #[derive(Debug)]
 struct Known {
     shape: Arc<Shape>,
-    /// What the server had opened when the shape was compared last, if that was asked.
+    /// The server's counter of opened definitions when the shape was last verified, if it was read.
     compared: Option<Opened>,
 }
 
 impl KnownShapes {
-    /// The shapes of tables that the session has locked, each with its definition. Of sessions that want the same ones
-    /// one reads, and of tables with one definition one is read.
+    /// Returns the shapes of tables that the session has locked, given their digests. Concurrent sessions
+    /// read a missing shape only once, and tables with the same digest share one reading.
     pub(super) async fn of(
         &self,
         mut dictionary: Dictionary<'_>,
@@ -63,14 +63,14 @@ impl KnownShapes {
         Ok(tables.iter().map(|(table, _)| Arc::clone(&known[*table].shape)).collect())
     }
 
-    /// The shapes that these tables had; None: one of them is unknown.
+    /// Returns the cached shapes of these tables, or `None` if any is missing.
     pub(super) async fn all(&self, tables: &BTreeSet<&TableName>) -> Option<Vec<(TableName, Arc<Shape>)>> {
         let known = self.shapes.lock().await;
         let shape = |table: &&TableName| Some(((*table).clone(), Arc::clone(&known.get(*table)?.shape)));
         tables.iter().map(shape).collect()
     }
 
-    /// The tables whose shapes are known, and the others.
+    /// Splits the tables into the cached ones and the others.
     pub(super) async fn parted<'a>(
         &self,
         tables: &[&'a TableName],
@@ -83,7 +83,8 @@ impl KnownShapes {
         self.shapes.lock().await.clear();
     }
 
-    /// The shapes of the tables, if all were compared when the server had opened as many definitions, and how many.
+    /// If all tables were verified at the same value of the server's counter, returns that value and their
+    /// shapes.
     pub(super) async fn compared_together(
         &self,
         tables: &[&TableName],
@@ -97,8 +98,8 @@ impl KnownShapes {
         Some((opened, tables.iter().map(shape).collect::<Option<_>>()?))
     }
 
-    /// Those of the tables that were compared when the server had opened as many definitions as now. The session has
-    /// locked them.
+    /// Returns the shapes that were verified at the counter value `opened`. The session must have locked the
+    /// tables.
     pub(super) async fn unchanged(
         &self,
         tables: &[&TableName],
@@ -112,7 +113,7 @@ impl KnownShapes {
             .collect()
     }
 
-    /// Notes that these are the shapes of tables that were locked when the server had opened so much.
+    /// Records that these shapes were verified, with their tables locked, at the counter value `opened`.
     pub(super) async fn compared(
         &self,
         tables: impl Iterator<Item = (&TableName, &Arc<Shape>)>,

@@ -1,23 +1,23 @@
-//! Whether any table's definition may have changed.
+//! A cheap test for whether any table definition may have changed, based on the status variable
+//! `Opened_table_definitions`.
 
 use crate::ask::Ask;
 use crate::conn::Conn;
 
-/// How many definitions of tables the server had opened, in all its sessions, at some moment.
+/// A reading of how many table definitions the server has opened, in all sessions.
 ///
-/// What is altered, renamed, dropped and made again or truncated leaves the server's cache, and whoever uses it
-/// next opens it anew. So if two of these are equal, and tables were locked at both moments, these tables have the
-/// same definitions at both. The opposite says nothing: a definition that the cache had no room for is opened again
-/// too, and a temporary table counts.
+/// A table that is altered, renamed, recreated or truncated leaves the server's cache, and its next use opens
+/// it again. So if two readings are equal, tables that were locked during both have not changed. Unequal
+/// readings prove nothing, because cache evictions and temporary tables also count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Opened {
     definitions: u64,
-    /// When the counters were reset last, in seconds after the server's start: they may begin anew then.
+    /// When `FLUSH STATUS` last ran, in seconds after the server's start. It may have reset the counter.
     reset_s: u64,
 }
 
 impl Opened {
-    /// To be read while the tables in question are locked.
+    /// Must be called while the tables in question are locked.
     pub(super) async fn read(conn: &mut Conn) -> Result<Opened, mysql_async::Error> {
         const COUNTERS: [&str; 3] = ["Opened_table_definitions", "Uptime", "Uptime_since_flush_status"];
         let counters: Vec<(String, u64)> = conn

@@ -1,4 +1,4 @@
-//! Shapes of tables from their definitions, many at once.
+//! Reads the shapes of many tables at once from `information_schema`.
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem::take;

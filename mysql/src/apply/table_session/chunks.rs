@@ -20,12 +20,12 @@ use crate::dialect::TAKES_WRITES;
 use crate::key_match::after_key;
 
 impl TableSession {
-    /// The rows, the server's id, and where its binlog ended behind the read.
+    /// Returns the chunk's rows, the server's id, and the end of its binlog after the read.
     pub async fn chunk(&mut self, query: &ChunkQuery) -> Result<(ChunkRows, (u32, LogPosition)), CopyError> {
         self.chunk_with_keys(query, None).await
     }
 
-    /// The same, and adds each row's key to `keys`.
+    /// Like [`Self::chunk`], and also appends each row's key to `keys`.
     pub async fn chunk_with_keys(
         &mut self,
         query: &ChunkQuery,
@@ -56,8 +56,8 @@ impl TableSession {
         }
     }
 
-    /// A transaction is in the binlog a moment before reads see it. They become visible in that order, so all are that
-    /// came before a commit of ours.
+    /// Makes all logged transactions visible to the next read, by committing a write. A transaction is in the
+    /// binlog a moment before reads see it, but transactions become visible in binlog order.
     pub(super) async fn see_all_that_is_logged(&mut self) -> Result<(), TargetError> {
         self.run(&format!(
             "INSERT INTO weft.heartbeat (instance, written, node) SELECT '/copy', 0, '' FROM DUAL WHERE {TAKES_WRITES} \
@@ -70,7 +70,8 @@ impl TableSession {
         }
     }
 
-    /// True: there were enough bytes before the answer ended. None: the table has no key.
+    /// Reads one chunk. The flag is true if the byte limit was reached before the result ended. Returns
+    /// `None` if the table has no key.
     async fn walk(
         &mut self,
         ChunkQuery { table: name, after, size }: &ChunkQuery,
@@ -131,7 +132,7 @@ fn key_columns(table: &PackedTable) -> impl Iterator<Item = &Column> {
     table.table.primary_key.iter().map(|at| &table.table.columns[usize::from(*at)])
 }
 
-/// What rows are sorted and bounded by.
+/// The expression by which rows are sorted and compared with the cursor.
 fn sorted(table: &PackedTable, column: &Column) -> String {
     let name = format!("t.{}", quote(&column.name));
     let prefixes = primary_with_prefix(&table.table).map(|key| key.parts()).unwrap_or_default();
@@ -146,12 +147,13 @@ fn sorted(table: &PackedTable, column: &Column) -> String {
     }
 }
 
-/// That the column is greater than a value, and that it is equal. ENUM and SET are sorted by their numbers.
+/// Returns the conditions that the column is greater than a value, and that it is equal. ENUM and SET are
+/// sorted by their numbers.
 fn bounds(table: &PackedTable, column: &Column, literal: &str, printed: &[u8]) -> [String; 2] {
     let name = sorted(table, column);
     let number: u64 = String::from_utf8_lossy(printed).parse().unwrap_or_default();
     match real_type(column.type_code, column.meta) {
-        // Only a list of them is looked up in the index.
+        // The server uses an ENUM's index only for a list of values, and not for a range.
         ENUM => {
             let later = (number.saturating_add(1)..=column.labels.len() as u64)
                 .map(|later| format!(" OR {name} = {later}"));

@@ -1,4 +1,5 @@
-//! Makes tables for a copy, and sets them aside. All of it is logged: the target's own replicas need it too.
+//! Creates the target's tables for a copy, and renames old ones out of the way. These statements are logged,
+//! because the target's own replicas need them too.
 
 use weft_actors::ports::TargetError;
 use weft_core::ddl::origin::OF_A_COPY;
@@ -16,7 +17,8 @@ use crate::connect::is_connection_lost;
 const EXISTS: u16 = 1050;
 
 impl TableSession {
-    /// Makes the table, and its schema with this collation if need be. False: somebody else was first.
+    /// Creates the table, and if necessary its schema with this collation. Returns false if the table already
+    /// exists.
     pub async fn create(
         &mut self,
         table: &TableName,
@@ -24,7 +26,8 @@ impl TableSession {
         collation: &str,
     ) -> Result<bool, TargetError> {
         refuse_read_only(&mut self.conn, &self.options).await?;
-        // Or a TIMESTAMP would get a default that the source's has not. MariaDB has it by session since 10.5.17.
+        // Otherwise a TIMESTAMP column could get a default that the source's lacks. MariaDB has the session
+        // variable since 10.5.17.
         let _ = self.conn.query_drop("SET SESSION explicit_defaults_for_timestamp = ON").await;
         let signed = format!("{OF_A_COPY}{statement}");
         let mut made = self.conn.run_single(&signed).await;
@@ -45,7 +48,8 @@ impl TableSession {
         }
     }
 
-    /// Renames the table, unless that was done. Nothing is lost where a node dies before the new one is made.
+    /// Renames the table, unless that was already done. Nothing is lost if a node dies before the new table
+    /// is created.
     pub async fn set_aside(&mut self, table: &TableName, aside: &TableName) -> Result<(), TargetError> {
         refuse_read_only(&mut self.conn, &self.options).await?;
         if !self.is_missing(aside).await || self.is_missing(table).await {
@@ -58,7 +62,7 @@ impl TableSession {
             .map_err(|error| self.cannot(&error, "ALTER, DROP, CREATE", &rename))
     }
 
-    /// Has the table give out no number below this one.
+    /// Sets the table's next `AUTO_INCREMENT` value.
     pub async fn count_from(&mut self, table: &TableName, number: u64) -> Result<(), TargetError> {
         refuse_read_only(&mut self.conn, &self.options).await?;
         let alter = format!("ALTER TABLE {} AUTO_INCREMENT = {number}", table.quoted());
@@ -79,7 +83,7 @@ impl TableSession {
                 StopCode::MissingPrivilege,
                 format!("grant {privileges} on its schema to Weft's account on that server, or {by_hand}"),
             ),
-            // A sequence that a default draws from.
+            // A column default uses a sequence that does not exist.
             1146 => (
                 StopCode::TableMissing,
                 "create that object as the source has it, and the copy continues automatically".to_owned(),

@@ -1,4 +1,5 @@
-//! Which tables there are, and what a copy must know of them.
+//! Lists an instance's tables and schemas, and reads what the plan of a copy needs: each table's definition,
+//! its size, and any obstacle.
 
 use mysql_async::Row;
 use weft_actors::ports::TargetError;
@@ -17,7 +18,7 @@ use crate::definition::{Aspect, Definitions, Scope};
 use crate::names::{SCHEMAS, name_case};
 
 impl TableSession {
-    /// Those that `chosen` takes in and `without` does not.
+    /// Lists the tables that `chosen` selects and `without` does not.
     pub async fn tables(
         &mut self,
         chosen: &TableFilter,
@@ -70,7 +71,7 @@ impl TableSession {
                 Err(error) if is_among(&error, &MISSING) => None,
                 Err(error) => match self.options.failure(&error, "inspecting the table") {
                     lost @ StepFailure::Lost(_) => return Err(lost.into()),
-                    // It may have rows.
+                    // The table is assumed to have rows, because that is unknown.
                     why => Some(InspectedTable {
                         rows: 1,
                         obstacle: Some(why.to_string()),
@@ -141,7 +142,8 @@ impl TableSession {
         looked.is_err_and(|error| is_among(&error, &MISSING))
     }
 
-    /// Whether a trigger or a foreign key would go with the table where it is renamed.
+    /// Whether the table has a trigger or takes part in a foreign key, which would follow it if it were
+    /// renamed.
     pub async fn is_tied(&mut self, name: &TableName) -> Result<bool, TargetError> {
         let ties = "SELECT 1 FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = ? AND EVENT_OBJECT_TABLE = ? UNION \
                     SELECT 1 FROM information_schema.KEY_COLUMN_USAGE WHERE REFERENCED_TABLE_NAME IS NOT NULL AND \

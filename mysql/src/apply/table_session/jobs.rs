@@ -1,6 +1,7 @@
-//! `weft.copy`: the jobs of the copies into an instance. The table is made with the first of them.
+//! Stores the copy jobs into an instance in `weft.copy`, which is created with the first job.
 //!
-//! They lie beside the rows, and are written behind them: a server that loses its last commits loses the word of them too.
+//! A job's progress is stored on the same server as its rows, and is written after them. So a server that
+//! loses its last commits also loses the record that they were copied.
 
 use weft_actors::ports::TargetError;
 use weft_core::copy::job::{StoredJob, StoredJobs, TableJob};
@@ -51,7 +52,7 @@ impl TableSession {
         Ok(!found.is_empty())
     }
 
-    /// Puts the jobs in the place of those of their tables, all or none.
+    /// Atomically stores the jobs, replacing any earlier jobs for their tables.
     pub async fn order(
         &mut self,
         of: &DirectionName,
@@ -60,7 +61,7 @@ impl TableSession {
     ) -> Result<(), TargetError> {
         refuse_read_only(&mut self.conn, &self.options).await?;
         if self.is_missing(&TableName::new(WEFT_SCHEMA, "copy")).await {
-            // A server that took another's place may have nothing of Weft's yet.
+            // A replacement server may not have the schema `weft` yet.
             create_missing(&mut self.conn).await.map_err(|error| failed(&self.options, &error))?;
             self.run(COPY).await?;
         }
@@ -96,7 +97,8 @@ impl TableSession {
         Ok(true)
     }
 
-    /// Only by a session that was opened before the rows were committed: a later one may find a server that lost them.
+    /// Stores a job's progress. The session must have been opened before the rows were committed, because a
+    /// later one may reach a server that has lost them.
     pub async fn save(
         &mut self,
         of: &DirectionName,

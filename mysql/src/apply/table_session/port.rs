@@ -1,4 +1,4 @@
-//! A table session as the copier's port to the target.
+//! Implements the copier's `CopySession` port by delegating to [`TableSession`].
 
 use futures::{FutureExt, TryFutureExt};
 use weft_actors::copier::ports::{CopySession, SessionFuture};

@@ -1,7 +1,8 @@
-//! Restates rows for a [repair](weft_core::repair).
+//! Restates rows for a [repair](weft_core::repair): writes their current values to the binlog again, so that
+//! they are replicated to the other sites.
 //!
-//! No row of the table is written, so no trigger fires here. Each row goes into the binlog as what a mark carries; the
-//! mark's own row is inserted and deleted in the same transaction.
+//! The table itself is not written, so no trigger fires. Each row is carried in a mark, which is inserted and
+//! deleted in the same transaction.
 
 use mysql_async::{Params, Row as SqlRow};
 use weft_actors::ports::TargetError;
@@ -21,9 +22,9 @@ use crate::apply::recover;
 use crate::apply::values::{printed_values, row_number};
 use crate::ask::Ask;
 
-/// Of the marks. No channel can have this name.
+/// The channel name of these marks. No real channel can have it.
 const MARK_CHANNEL: &str = "/repair";
-/// In the conflict log.
+/// The verdict of a repair in the conflict log.
 const VERDICT: &str = "repaired";
 
 /// A row that was asked for by its key.
@@ -31,7 +32,7 @@ pub struct KeyedRow {
     pub key: KeyHash,
     /// For the conflict log; None: there is no such row.
     pub json: Option<String>,
-    /// Of the row where it is held and there, else of its key.
+    /// The image of the whole row if it exists and is locked, and otherwise of its key.
     image: Vec<u8>,
 }
 
@@ -57,7 +58,8 @@ impl TableSession {
         })
     }
 
-    /// Begins a transaction that holds the rows, or the places of those that are missing. None: somebody else has one.
+    /// Starts a transaction that locks the rows, or the gaps of missing ones. Returns `None` if another
+    /// session has locked one.
     pub async fn hold(
         &mut self,
         table: &TableName,
@@ -109,8 +111,8 @@ impl TableSession {
         Ok(rows)
     }
 
-    /// Logs the rows that are held. With `clears`, all are deleted first at the other sites: a one-way target does not
-    /// make room for a unique value by itself.
+    /// Logs the locked rows. With `clears`, the other sites first delete all of them, because a one-way
+    /// target does not evict the holder of a unique value by itself.
     pub async fn restate(
         &mut self,
         rows: &[KeyedRow],
@@ -139,7 +141,7 @@ impl TableSession {
         Ok(())
     }
 
-    /// Puts it into the conflict log, in the same transaction.
+    /// Records the repair in the conflict log, in the same transaction.
     pub async fn record(&mut self, table: &TableName, record: RepairRecord<'_>) -> Result<(), TargetError> {
         let RepairRecord { channel, who, at, replaced, kept: (kept, version) } = record;
         let key = format!("{:?}", kept.key);

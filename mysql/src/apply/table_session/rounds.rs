@@ -1,4 +1,5 @@
-//! `weft.verify`: how far the rounds of comparing are with each table. The table is made with the first.
+//! Stores each table's progress in continuous comparison, in `weft.verify`, which is created on first use.
+//! Also reads recently conflicting rows, so that they can be compared.
 
 use std::collections::BTreeMap;
 
@@ -12,11 +13,12 @@ use crate::ask::Ask;
 use crate::install::create_if_missing;
 use crate::schema::VERIFY;
 
-/// A row that met another: its place in the conflict log, its table, and its columns as JSON.
+/// A row that had a conflict: its id in the conflict log, its table, and its columns as JSON.
 pub type MetRow = (u64, TableName, String);
 
 impl TableSession {
-    /// What cannot be read is compared anew.
+    /// Reads the progress of a channel's tables. A table whose record is unreadable is compared from the
+    /// start.
     pub async fn rounds(&mut self, channel: &str) -> Result<BTreeMap<TableName, TableRounds>, TargetError> {
         let select = "SELECT table_schema, table_name, body FROM weft.verify WHERE channel = ?";
         let rows: Vec<(String, String, String)> = match self.conn.exec(select, (channel,)).await {
@@ -29,7 +31,7 @@ impl TableSession {
         Ok(rows.into_iter().map(read).collect())
     }
 
-    /// None: the table is gone.
+    /// Stores a table's progress. `None` deletes it, for a table that no longer exists.
     pub async fn save_rounds(
         &mut self,
         (channel, table): (&str, &TableName),
@@ -47,7 +49,8 @@ impl TableSession {
         self.execute(put, (channel, schema, table, serde_json::json!(rounds).to_string()).into()).await
     }
 
-    /// The newest so many rows of the last minutes in the conflict log behind this id, evictions among them.
+    /// Returns the newest `most` conflicting or evicted rows of the last ten minutes whose id is greater than
+    /// `after`.
     pub async fn met_rows(
         &mut self,
         channel: &str,

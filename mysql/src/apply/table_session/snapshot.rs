@@ -141,7 +141,7 @@ impl TableSession {
         }
     }
 
-    /// False: nobody takes them any more.
+    /// Returns false if the receiver was dropped before the last part.
     async fn send_parts(
         &mut self,
         ChunkQuery { table: name, size, .. }: &ChunkQuery,

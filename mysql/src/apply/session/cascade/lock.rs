@@ -36,7 +36,7 @@ enum NewValue {
 struct ParentList {
     /// For each, the values by which its children are found. For [`ChildChange::Follow`] its new values come after them.
     literals: Vec<Vec<String>>,
-    /// Parallel to those: its cause, and what becomes of each column of the key.
+    /// For each parent, its cause and the effect on each column of the foreign key.
     effects: Vec<(u32, Vec<NewValue>)>,
 }
 
@@ -149,7 +149,7 @@ impl ParentList {
     }
 }
 
-/// The places of the columns that the images of the children must have, rising.
+/// Returns the ascending indexes of the columns that the children's images must have.
 fn needed_columns(
     session: &TargetSession,
     query: &ChildQuery,
@@ -201,7 +201,8 @@ fn as_stored(column: &Column, listed: String) -> String {
     }
 }
 
-/// A child's printed values after its update. The first of them tells which were NULL, and no longer holds.
+/// Returns a child's printed values after its update. The first value lists the NULL columns, and is cleared
+/// because it is out of date.
 fn updated(
     mut values: Vec<Option<Vec<u8>>>,
     changed: &[usize],

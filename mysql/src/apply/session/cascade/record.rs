@@ -1,4 +1,5 @@
-//! Records the rows that lack their parents, and those that a cascade takes although its origin had not seen them.
+//! Records orphans in `weft.orphan`. Also records, in the conflict log, the child rows that a cascade deletes
+//! although the site that deleted their parent had not seen them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,7 +27,7 @@ pub(super) async fn orphans(
     rows: &CascadeRows,
 ) -> Result<(), StepFailure> {
     let shape = session.shape(&key.child).await?;
-    // Each site keeps such parents for itself.
+    // A parent table outside the channel is maintained by each site separately.
     if shape.table.is_keyless() || !session.cascades.covers(&session.options, &key.parent) {
         return Ok(());
     }
