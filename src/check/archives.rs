@@ -1,4 +1,5 @@
-//! What stands in the way of an archive of the binlog, and of who attaches to it.
+//! Checks an instance's binlog archive: the server settings that affect it, and the accounts of the binlog
+//! server's clients.
 
 use weft_mysql::connect::Endpoint;
 use weft_mysql::serve::{BinlogRight, rights_at};
@@ -7,7 +8,7 @@ use super::facts::InstanceFacts;
 use super::finding::Finding;
 use crate::config::{ConfigError, Instance, ServerAccess};
 
-/// What the primary's settings mean for it.
+/// Reports the primary's settings that affect the archive.
 pub(super) fn settings(instance: &Instance, facts: &InstanceFacts) -> Vec<Finding> {
     let Some(archive) = &instance.binlog else { return Vec::new() };
     let is_on = |names: [&'static str; 2]| names.into_iter().find(|name| facts.is_on(name));

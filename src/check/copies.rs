@@ -1,4 +1,5 @@
-//! What `start = "copy"` will do to each table: the plan that a node would make now.
+//! Previews what `start = "copy"` will do to each table, by making the plan that a node would make now
+//! without running it.
 
 mod relay;
 
@@ -26,23 +27,23 @@ use crate::verify::pairs::primary_of;
 use crate::verify::session::{ReadStatement, Reader};
 use relay::QueryRelay;
 
-/// For so long the rows that copies would delete are counted. The rest is estimated.
+/// How long `weft check` counts the rows that copies would delete. The rest is estimated.
 const CHECK_COUNTS_FOR: Duration = Duration::from_secs(30);
-/// The same on a node, where `weft apply` waits only a few seconds for all findings.
+/// The same limit on a node, where `weft apply` waits only a few seconds for all findings.
 const APPLY_COUNTS_FOR: Duration = Duration::from_secs(4);
 
-/// What the plan of a copy asks of an instance, with the type of each answer.
+/// A request that the plan of a copy makes to an instance. Each variant names the type of its reply.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum PlanQuestion {
-    /// `TableFilter`: the tables that the direction into it has seen to.
+    /// Returns a `TableFilter` of the tables that the direction has already planned.
     Planned(DirectionName),
-    /// As the question says, among these tables.
+    /// Runs the request on these tables. Its reply type depends on the request.
     Tables(TableFilter, TableQuestion),
-    /// `TextRows`.
+    /// Returns `TextRows`.
     Read(ReadStatement),
 }
 
-/// Gets at instances, by their full names, whether or not any channel of theirs runs.
+/// Sends requests to instances by their full names, whether or not any of their channels is running.
 pub trait CheckedSites: Send + Sync {
     fn question<'a>(
         &'a self,
@@ -56,7 +57,7 @@ pub trait CheckedSites: Send + Sync {
     }
 }
 
-/// Asks the servers themselves.
+/// Connects to the database servers directly.
 pub struct DirectSites<'a>(pub &'a Deployment);
 
 impl CheckedSites for DirectSites<'_> {
@@ -88,7 +89,7 @@ impl CheckedSites for DirectSites<'_> {
     }
 }
 
-/// Plans, and does nothing.
+/// Plans copies without running them.
 struct Rehearsal<'a>(&'a dyn CheckedSites);
 
 impl Rehearsal<'_> {
@@ -126,7 +127,8 @@ impl CopySites for Rehearsal<'_> {
     }
 }
 
-/// Of the channels whose instances both `answer`. `before`: what else was found.
+/// Previews the copies of the channels whose instances are both reachable according to `answers`. `before`
+/// are the findings so far.
 pub(super) async fn look(
     deployment: &Deployment,
     sites: &dyn CheckedSites,

@@ -1,4 +1,5 @@
-//! What the probes look at: the facts of one instance, read once.
+//! The facts about one instance that `weft check` reads once and passes to all probes: its variables,
+//! privileges, tables and keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
@@ -17,7 +18,7 @@ use weft_mysql::dialect::Dialect;
 use weft_mysql::foreign::NoCommonKey;
 use weft_mysql::grants::Grants;
 
-/// The facts of one instance. What the user may not see is not there.
+/// The facts of one instance. Anything that the account may not see is absent.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct InstanceFacts {
     /// Full name.
@@ -31,15 +32,15 @@ pub struct InstanceFacts {
     pub variables: BTreeMap<String, String>,
     /// None: the user may not see it, or the binlog is off.
     pub binlog_filters: Option<BinlogFilters>,
-    /// The one that is being written. None: likewise.
+    /// The current binlog file. `None` if the account may not see it, or the binlog is off.
     pub binlog_file: Option<String>,
     /// Native replication into this server. None: the user may not see it.
     pub native_sources: Option<Vec<NativeSource>>,
     pub grants: Grants,
-    /// Of the separate account that writes to the tables. None: the account of `grants` does.
+    /// The privileges of the separate account that writes to the tables, if there is one.
     #[serde(default)]
     pub apply_grants: Option<Grants>,
-    /// Microseconds that the server's clock is ahead of this machine's, and how unsure that is.
+    /// How far the server's clock is ahead of this machine's, and the uncertainty of that, in microseconds.
     pub clock_ahead_us: i64,
     pub clock_unsure_us: i64,
     /// Why a read-only server may be the primary nevertheless.
@@ -47,25 +48,27 @@ pub struct InstanceFacts {
     pub read_only_role: ReadOnlyRole,
     /// The schema `weft` is there.
     pub has_weft_schema: bool,
-    /// Columns that its tables, made by an earlier release, have not got yet.
+    /// The columns that the tables of the schema `weft` still lack, because an earlier release created them.
     pub lacks_own_columns: Vec<String>,
-    /// Channels out of the instance that have begun, with what their `start` said then; empty: now.
+    /// The channels from this instance that have started, with their `start` setting at that time. Empty
+    /// means `now`.
     pub begun: BTreeMap<String, String>,
     /// Tables that some channel of the instance chooses.
     pub tables: IndexedTables,
-    /// What new tables get, by schema.
+    /// The default collation of each schema.
     #[serde(default)]
     pub schema_collations: BTreeMap<String, String>,
     /// Sequences that some channel's globs take in.
     pub sequences: Vec<TableName>,
-    /// Of `tables`, those that have rows and those that have none. One that was not looked into is in neither.
+    /// Those of `tables` that have rows, and those that are empty. A table that was not examined is in
+    /// neither.
     pub filled: BTreeSet<TableName>,
     pub empty: BTreeSet<TableName>,
     #[serde(default)]
     pub hosting: HostingFacts,
 }
 
-/// A list of tables that knows their order by name.
+/// A list of tables with a lazily built index of their names.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct IndexedTables {
@@ -107,7 +110,7 @@ pub struct NativeSource {
     pub host: String,
     pub port: u16,
     pub server_id: u32,
-    /// Its threads run or try to.
+    /// The replication threads are running or trying to connect.
     pub running: bool,
 }
 
@@ -120,9 +123,9 @@ pub struct TableFacts {
     /// `WITH SYSTEM VERSIONING`.
     #[serde(default)]
     pub is_versioned: bool,
-    /// It keeps what its rows were, by numbers of transactions in place of times.
+    /// The table is system-versioned by transaction ids instead of times.
     pub versioned_by_transaction: bool,
-    /// A key of it is over periods that must not overlap.
+    /// The table has a `WITHOUT OVERLAPS` key.
     pub forbids_overlaps: bool,
     /// In ordinal order, without those of a versioned table's period.
     pub columns: Vec<ColumnFacts>,
@@ -131,13 +134,13 @@ pub struct TableFacts {
     pub triggers: Vec<String>,
     /// Foreign keys of this table that change its rows when the parent's row goes or changes.
     pub cascades: Vec<Cascade>,
-    /// The same in full. A node of an earlier release does not send them.
+    /// The full definitions of those foreign keys. A node of an earlier release does not send them.
     #[serde(default)]
     pub cascade_keys: Vec<CascadeKey>,
     /// Its other foreign keys. None: the node runs an earlier release.
     #[serde(default)]
     pub restricting_keys: Option<Vec<CascadeKey>>,
-    /// Foreign keys of this table to others that are chosen, by which rows are not kept in order.
+    /// The foreign keys to other replicated tables that cannot be used to order changes.
     pub unordered: Vec<Unordered>,
 }
 
@@ -165,7 +168,7 @@ pub struct KeyColumnFacts {
     /// `PRIMARY` or the unique key's name.
     pub key: String,
     pub column: String,
-    /// Only the first characters or bytes of the column are in the key, or, where that has no name, an expression.
+    /// The key has only a prefix of the column. This is also true for an expression, whose `column` is empty.
     pub prefix: bool,
     pub collation: Option<Collation>,
 }
@@ -178,7 +181,6 @@ pub struct Collation {
 }
 
 impl InstanceFacts {
-    /// The words of the server.
     pub fn dialect(&self) -> Dialect {
         Dialect::from(format!("{} {}", self.version, self.variable("version_comment")).as_str())
     }
@@ -208,8 +210,7 @@ impl InstanceFacts {
         matches!(self.variable(name).to_ascii_uppercase().as_str(), "ON" | "YES" | "1")
     }
 
-    /// Whether the server takes writes from those who may not write to a read-only one. `read_only` has more words
-    /// than two on MariaDB 12.
+    /// Whether applications can write to the server. On MariaDB 12, `read_only` has more than two values.
     pub fn takes_writes(&self) -> bool {
         let off = |name| matches!(self.variable(name).to_ascii_uppercase().as_str(), "" | "0" | "OFF");
         off("read_only") && off("innodb_read_only")

@@ -1,4 +1,4 @@
-//! What the check found.
+//! One result of `weft check`: an error, a warning or a note, with its code and its fix.
 
 use std::fmt;
 
@@ -7,15 +7,15 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Level {
-    /// Weft would not work, or not keep its promises.
+    /// Weft would not work, or would not keep its guarantees.
     Error,
-    /// It works, and there is something to know.
+    /// Weft works, but the operator should know about a risk.
     Warning,
     /// What will happen; there is nothing to fix.
     Note,
 }
 
-/// One thing to fix or to know. What another program found has a `String` for its code.
+/// One thing to fix or to know. A finding that was received from another process has a `String` as its code.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding<Code = &'static str> {
     pub level: Level,
@@ -66,7 +66,7 @@ impl Finding {
         Finding { level: Level::Note, ..Finding::error(code, instance, what, "") }
     }
 
-    /// The same, about this channel.
+    /// Attributes the finding to this channel.
     pub fn of_channel(self, channel: &str) -> Finding {
         Finding { channel: Some(channel.to_owned()), ..self }
     }

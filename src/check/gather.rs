@@ -45,7 +45,7 @@ pub(super) async fn gather(
 ) -> Result<InstanceFacts, Finding> {
     let mut conn = open(instance, server, CheckedAccount::Main).await?;
     let mut facts = answered(instance, server, read(&mut conn, instance, server, filters)).await?;
-    // The facts are there; how the connection ends changes nothing.
+    // The facts are complete, so the connection need not be closed cleanly.
     drop(conn);
     if let Some(finding) = anonymous_login(instance, server, CheckedAccount::Main, &facts.grants) {
         return Err(finding);
@@ -99,7 +99,7 @@ async fn open(instance: &str, server: &ServerAccess, login: CheckedAccount) -> R
     }
 }
 
-/// Waits for the answers to some queries.
+/// Runs some queries with a timeout, and converts a failure to a finding.
 async fn answered<T>(
     instance: &str,
     server: &ServerAccess,
@@ -208,7 +208,7 @@ async fn read(
     Ok(facts)
 }
 
-/// Notes which of the tables have rows, as far as the server tells that soon: a table may be locked.
+/// Records which tables have rows. It gives up after a few seconds, because a table may be locked.
 pub(super) async fn look_for_rows(server: &ServerAccess, facts: &mut InstanceFacts) {
     const ALL_WITHIN: Duration = Duration::from_secs(3);
     let looking = async {
@@ -227,7 +227,8 @@ pub(super) async fn look_for_rows(server: &ServerAccess, facts: &mut InstanceFac
     let _ = tokio::time::timeout(ALL_WITHIN, looking).await;
 }
 
-/// Channels out of the instance that have begun, as [`InstanceFacts::begun`] has them; None: nobody answers.
+/// Returns the channels from this instance that have started, as in [`InstanceFacts::begun`], or `None` if no
+/// server responds.
 pub(super) async fn begun_at(instance: &str, servers: &[ServerAccess]) -> Option<BTreeMap<String, String>> {
     for server in servers {
         if let Ok(mut conn) = connect(&server.endpoint(), SessionRole::Control).await
@@ -239,9 +240,10 @@ pub(super) async fn begun_at(instance: &str, servers: &[ServerAccess]) -> Option
     None
 }
 
-/// Whether a node captures the instance at this moment: its heartbeat there goes on, by whatever clock.
+/// Whether a node is capturing the instance now. It watches for the heartbeat to change, so it depends on no
+/// clock.
 pub(super) async fn is_captured(instance: &str, servers: &[ServerAccess]) -> bool {
-    /// A node writes one a second.
+    /// A node writes a heartbeat every second.
     const BEAT_WITHIN: Duration = Duration::from_secs(3);
     const LOOK_EVERY: Duration = Duration::from_millis(100);
     let beats = async |server: &ServerAccess| {
@@ -306,7 +308,7 @@ fn text(row: &Row, column: &str) -> String {
     row.get_opt::<Option<String>, _>(column).and_then(Result::ok).flatten().unwrap_or_default()
 }
 
-/// How far the server's clock is ahead of ours, and half of what the question took, in microseconds.
+/// Returns how far the server's clock is ahead of ours, and half of the round-trip time, in microseconds.
 async fn clock(conn: &mut Conn) -> Result<(i64, i64), Error> {
     let ours = || {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

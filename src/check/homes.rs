@@ -1,4 +1,4 @@
-//! The tables and key columns of home maps.
+//! Checks that the tables of each home map exist, and that their key columns have a suitable type.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Where a server runs: in a managed service, in a Galera cluster, or behind a proxy.
+//! Reads how a server is hosted: in a managed service, in a Galera cluster, or behind a proxy.
 
 use std::collections::BTreeMap;
 

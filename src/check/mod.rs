@@ -1,7 +1,8 @@
-//! `weft check`: what stands in the way of replication, found before it does.
+//! `weft check`, which finds the settings, privileges and tables that would break replication, before it
+//! starts.
 //!
-//! The facts of every instance are read once ([`facts`]); the probes are pure functions over them
-//! ([`probes`]), so that each can be tested without a server.
+//! The [`facts`] of every instance are read once. The [`probes`] are pure functions over them, so that each
+//! can be tested without a server.
 
 pub mod acceptance;
 mod archives;
@@ -36,8 +37,8 @@ use crate::config::{Channel, ConfigError, Deployment, Direction, Instance, Serve
 use facts::InstanceFacts;
 use probes::{CheckedDirection, Subject};
 
-/// Errors that a node can live with: rows go by SQL, the last write stays, or the one channel stops and
-/// says so.
+/// The errors that do not keep a node from starting. With these, rows are applied as SQL, the last write
+/// wins, or only the affected channel stops and reports why.
 const TOLERABLE: [&str; 22] = [
     "grant-feed",
     "grant-objects",
@@ -63,8 +64,8 @@ const TOLERABLE: [&str; 22] = [
     "sum-nullable",
 ];
 
-/// Checks every instance, or those of one site, and the channels between instances that could be
-/// looked at. Errors first.
+/// Checks every instance, or those of one site, and the channels between the instances that could be
+/// examined. Errors come first.
 ///
 /// # Errors
 /// A variable or password file of an instance is missing.
@@ -101,12 +102,13 @@ async fn examine(
     Ok((findings, facts))
 }
 
-/// All that takes the passwords of an instance, so that a node of its site can tell it to another.
+/// The results of all checks that need an instance's passwords. A node of its site can send them to other
+/// nodes.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct InstanceSurvey<Code = &'static str> {
-    /// Of its servers that give no facts or stand by, and of places in its binlog.
+    /// Findings about unreachable servers, standby servers, start positions and the binlog archive.
     pub findings: Vec<Finding<Code>>,
-    /// Of its primary.
+    /// The facts of the primary.
     pub facts: Option<InstanceFacts>,
 }
 
@@ -140,14 +142,15 @@ pub async fn survey(deployment: &Deployment, instance: &Instance) -> Result<Inst
     Ok(InstanceSurvey { findings, facts: Some(facts) })
 }
 
-/// What follows from the facts of instances, by their full names; `sites` is asked what copies would do.
+/// Derives findings from the facts of instances, which are keyed by full name. `sites` is used to preview
+/// copies.
 pub async fn judge(
     deployment: &Deployment,
     site: Option<&str>,
     facts: &BTreeMap<String, InstanceFacts>,
     sites: &dyn CheckedSites,
 ) -> Vec<Finding> {
-    // Thousands of channels take their time, and a node's thread has others to answer.
+    // Probing thousands of channels is slow, and must not block the node's other requests.
     let known = (deployment.clone(), facts.clone());
     let probed = spawn_blocking(move || probe(&known.0, &known.1)).await;
     let mut findings = probed.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
@@ -160,7 +163,7 @@ pub async fn judge(
     findings
 }
 
-/// What the facts alone show, of each instance and each direction.
+/// Runs the probes that need only the facts, for each instance and each direction.
 fn probe(deployment: &Deployment, facts: &BTreeMap<String, InstanceFacts>) -> Vec<Finding> {
     let of_each = |(name, read)| of_instance(deployment, &deployment.instances[name], read);
     let mut findings: Vec<Finding> = facts.iter().flat_map(of_each).collect();
@@ -172,15 +175,15 @@ fn probe(deployment: &Deployment, facts: &BTreeMap<String, InstanceFacts>) -> Ve
     for (channel, direction) in deployment.directions() {
         findings.extend(link(&ways, channel, direction, facts).iter().flat_map(probes::link));
     }
-    // One statement mends it for all channels into the instance.
+    // One statement fixes this for all channels into the instance, so it is reported once.
     let mut small = BTreeSet::new();
     let is_of_packets = |one: &Finding| one.code == "max-allowed-packet" && one.channel.is_some();
     findings.retain(|one| !is_of_packets(one) || small.insert(one.instance.clone()));
     findings
 }
 
-/// The errors for which a node must not start to work with the instance (full name): read from the
-/// instance alone. A server that cannot be reached is none of them: the node waits for it.
+/// Returns the errors that keep a node from serving the instance with this full name. Only that instance is
+/// examined. An unreachable server is not such an error, because the node waits for it.
 ///
 /// # Errors
 /// A variable or password file of the instance is missing.
@@ -190,7 +193,7 @@ fn probe(deployment: &Deployment, facts: &BTreeMap<String, InstanceFacts>) -> Ve
 pub async fn fatal(deployment: &Deployment, instance: &str) -> Result<Vec<Finding>, ConfigError> {
     let instance = &deployment.instances[instance];
     let gathered = gather_all(deployment, instance, &instance.servers()?).await?;
-    // The node must deliver what the binlog of a primary has that was made read-only.
+    // If the primary was made read-only, the node must still deliver the rest of its binlog.
     let was_primary =
         gathered.primary.as_ref().is_some_and(|facts| facts.read_only_role == ReadOnlyRole::Captured);
     let mut findings = gathered.unreachable;
@@ -202,9 +205,9 @@ pub async fn fatal(deployment: &Deployment, instance: &str) -> Result<Vec<Findin
     Ok(findings)
 }
 
-/// What the servers of an instance say.
+/// The facts of all servers of an instance.
 struct Gathered {
-    /// The one that takes writes; the first that answers where several do.
+    /// The writable server, or the first one if several are writable.
     primary: Option<InstanceFacts>,
     /// The others.
     standbys: Vec<InstanceFacts>,
@@ -228,10 +231,11 @@ async fn gather_all(
     }
     let writable = gathered.standbys.iter().position(InstanceFacts::takes_writes);
     let writable = writable.or_else(|| gathered.standbys.iter().position(InstanceFacts::takes_weft_writes));
-    // What is wrong with an only server is said of it; of several, a read-only one is no primary.
+    // An only server is checked as the primary even if it is read-only. Among several, a read-only server is
+    // not the primary.
     if let Some(primary) = writable.or((servers.len() == 1 && !gathered.standbys.is_empty()).then_some(0)) {
         gathered.primary = Some(gathered.standbys.remove(primary));
-        // Without it the instance works; it only has nothing to fall back on.
+        // An unreachable standby is only a warning, because the instance works without it.
         gathered.unreachable.iter_mut().for_each(|finding| finding.level = Level::Warning);
     } else if gathered.unreachable.len() < servers.len() {
         let what = "every server of the instance that can be reached is read-only, so Weft finds no primary";
@@ -273,7 +277,8 @@ fn subject<'a>(deployment: &'a Deployment, instance: &'a Instance, facts: &'a In
     }
 }
 
-/// `ways`: from which instance to which any channel leads. None: an end was not looked at.
+/// Pairs a direction with the facts of both ends, or returns `None` if one was not examined. `ways` has the
+/// source and target of every direction.
 fn link<'a>(
     ways: &BTreeSet<(&String, &String)>,
     channel: &'a Channel,
@@ -289,7 +294,7 @@ fn link<'a>(
         channel,
         from: facts.get(&direction.from)?,
         to: facts.get(&direction.to)?,
-        // The two directions of a channel have one look at what concerns both ends alike.
+        // Checks that concern both ends equally run only for a channel's first direction.
         first: channel.directions.first() == Some(direction),
         upstream: upstream.into_iter().filter_map(|instance| facts.get(instance)).collect(),
     })

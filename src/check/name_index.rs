@@ -1,10 +1,11 @@
-//! Finds the tables of a channel among thousands without looking at each: there may be as many channels.
+//! An index of table names, which finds a channel's tables without scanning all of them. There may be
+//! thousands of both tables and channels.
 
 use std::collections::BTreeSet;
 
 use weft_core::tables::{TableFilter, TableName};
 
-/// Places in a list of tables, in the order of their names without regard to case.
+/// Indexes into a list of tables, sorted by case-folded name.
 #[derive(Debug, Clone, Default)]
 pub struct NameIndex(Vec<(String, usize)>);
 
@@ -15,7 +16,7 @@ impl NameIndex {
         NameIndex(all)
     }
 
-    /// All that the filter chooses, however the server compares names, and some more.
+    /// Returns a superset of the tables that the filter chooses, however the server compares names.
     pub fn candidates(&self, filter: &TableFilter) -> BTreeSet<usize> {
         let taking_in = filter.globs.iter().filter(|glob| !glob.starts_with('!'));
         let of_glob = |glob: &String| match glob.split_once(['*', '?']) {
@@ -25,7 +26,7 @@ impl NameIndex {
         taking_in.flat_map(of_glob).collect()
     }
 
-    /// Those whose `schema.table` is this, in any case.
+    /// Returns the tables whose `schema.table` equals this text, ignoring case.
     pub fn spelled(&self, text: &str) -> Vec<usize> {
         self.find(text, |name, wanted| name == wanted)
     }
@@ -37,7 +38,8 @@ impl NameIndex {
     }
 }
 
-/// A sigma has another small letter at the end of a word, which a glob's beginning need not be.
+/// Folds case. A Greek sigma has a special lowercase form at the end of a word, but a pattern's prefix may
+/// end inside a word.
 fn folded(text: &str) -> String {
     text.to_lowercase().replace('ς', "σ")
 }

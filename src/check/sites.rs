@@ -1,9 +1,9 @@
-//! What the nodes of a site are worth together, by their number alone.
+//! Warns about a site with an even number of nodes.
 
 use super::finding::{Finding, Level};
 
-/// An even number of nodes bears no more failures than one less, and can split into halves that both stand still;
-/// None: it is odd.
+/// An even number of nodes tolerates no more failures than one node fewer, and can split into halves that
+/// both stop. Returns `None` for an odd number.
 pub(super) fn even(site: &str, nodes: usize) -> Option<Finding> {
     if nodes == 0 || !nodes.is_multiple_of(2) {
         return None;

@@ -1,5 +1,5 @@
-//! Whether channels can begin where they are told to: asked of the servers themselves, as nothing but
-//! their binlogs knows.
+//! Checks that channels can start at their configured positions. This queries the servers, because only their
+//! binlogs can tell.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,14 +15,14 @@ use crate::config::{Channel, ConfigError, ConfigProblem, Deployment, Instance, S
 use weft_mysql::servers::Servers;
 use weft_mysql::source::ServerSource;
 
-/// Longest search for one place: up to a whole binlog file is read.
+/// The timeout for finding one position, which may read a whole binlog file.
 const SEARCH_MAX: Duration = Duration::from_secs(120);
-/// Whose dumps these are, in the eyes of the server: no node has this name.
+/// The node name from which the replica ids of these dumps are derived. No real node has it.
 const READER: &str = "(weft check)";
 const COPY_INSTEAD: &str = "use start = \"copy\" instead (see docs/guides/add-a-site.md)";
 
-/// What stands in the way of the channel's start at the instance that it reads from; None: nothing, or it
-/// is not told where to begin.
+/// Returns what prevents the channel's start at this source instance. Returns `None` if nothing does, or no
+/// start position is configured.
 ///
 /// # Errors
 /// A variable or password file of the instance is missing.
@@ -59,12 +59,12 @@ pub async fn started_channels(instance: &Instance) -> Result<Option<BTreeSet<Str
     Ok(begun_at(&instance.name, &instance.servers()?).await.map(|begun| begun.into_keys().collect()))
 }
 
-/// Refuses a channel that is new in the place of `running` and reads from an instance of the site, if it began there
-/// before. A server that does not answer says nothing against it. The channels in `reused` are allowed, because their
-/// old positions are deleted before they start.
+/// Refuses a channel that `new` adds to `running`, if a channel of that name has already started at one of
+/// this site's instances. An unreachable server is ignored. The channels in `reused` are allowed, because
+/// their old positions are deleted before they start.
 ///
 /// # Errors
-/// That channel; or a variable or password file of an instance is missing.
+/// There is such a channel, or a variable or password file of an instance is missing.
 pub async fn refuse_ran_before(
     running: &Deployment,
     new: &Deployment,
@@ -89,11 +89,12 @@ pub async fn refuse_ran_before(
     Ok(())
 }
 
-/// Refuses a start that is new in the place of `running`, at an instance of the site that is being captured: the
-/// channel would stop before its first change. `reads`: whether whoever asks is known to read that instance.
+/// Refuses a start position that `new` adds to `running`, at an instance of this site that is already being
+/// captured. The channel would stop before its first change. `reads` tells whether the caller is known to
+/// capture an instance.
 ///
 /// # Errors
-/// That channel; or a variable or password file of an instance is missing.
+/// There is such a channel, or a variable or password file of an instance is missing.
 pub async fn refuse_captured_start(
     running: &Deployment,
     new: &Deployment,
@@ -123,8 +124,8 @@ fn captured_beyond(instance: &str, start: &StartAt) -> String {
     )
 }
 
-/// A channel that would begin while others of its tables run, and must not. It is new where its source knows other
-/// channels and not this one.
+/// Reports a new channel that must not start while other channels for its tables are running. A channel is
+/// new if its source has started other channels, but not this one.
 pub(super) fn too_late(deployment: &Deployment, facts: &BTreeMap<String, InstanceFacts>) -> Option<Finding> {
     let is_new = |channel: &Channel| {
         let begun =

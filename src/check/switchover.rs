@@ -1,4 +1,4 @@
-//! What `weft switchover` needs of the instances of two-way channels.
+//! Checks the privileges that `weft switchover` needs at the instances of two-way channels.
 
 use weft_core::binlog::read_only::ReadOnlyRole;
 use weft_mysql::switchover::missing_grants;

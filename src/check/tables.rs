@@ -1,4 +1,5 @@
-//! The facts of the replicated tables, from their definitions.
+//! Reads the definitions of an instance's replicated tables, and converts them to the facts that the probes
+//! use.
 
 use std::collections::BTreeMap;
 
@@ -142,7 +143,7 @@ fn key_types(table: &TableDefinition) -> Vec<Vec<&str>> {
     table.unique_keys.iter().map(types).collect()
 }
 
-/// None: child and parent share a key.
+/// Returns `None` if the child and the parent share a key, so that their changes can be ordered.
 fn unordered(child: &TableDefinition, key: &Reference, parent: &TableDefinition) -> Option<Unordered> {
     let why = parent_key(key, &child.data_types(), &as_parent(parent)).err()?;
     Some(Unordered { constraint: key.name.clone(), parent: key.parent.clone(), why })

@@ -1,4 +1,5 @@
-//! Channels and tables that no comparison covers, so that a difference in them would not be reported.
+//! Reports the channels and tables that no comparison covers, so that a difference in them would go
+//! unnoticed.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Which server of an instance a copy works with.
+//! Opens a copy's session on the right server of an instance, including after a failover that left a gap.
 
 use weft_actors::node::fill::CopyError;
 use weft_actors::node::post::Post;
@@ -13,13 +13,14 @@ pub struct ServedInstance<'a> {
 }
 
 impl ServedInstance<'_> {
-    /// A session at its primary. Capture refuses a promoted server that lacks changes, and stays with the old one until a copy
-    /// has it begin anew: that copy is planned and stored at the new one.
+    /// Opens a session to the primary. If a promoted server lacks changes, capture stays with the old one
+    /// until a copy resynchronizes it. That copy is planned and stored on the new server.
     ///
-    /// The session has the account that writes, because a copy creates and renames tables, and must see their triggers.
+    /// The session has the account that writes, because a copy creates and renames tables, and must see their
+    /// triggers.
     ///
     /// # Errors
-    /// No primary is known, or it does not answer.
+    /// No primary is known, or it does not respond.
     pub async fn open(self) -> Result<TableSession, CopyError> {
         let Post { instance, captured, .. } = self.post;
         let is_at_gap = captured.as_ref().is_some_and(|captured| captured.args.board.get().is_at_gap());

@@ -1,4 +1,5 @@
-//! Which tables of the source a copy includes. Helper tables of gh-ost and pt-online-schema-change are in none.
+//! Lists the source tables that a copy includes. Helper tables of gh-ost and pt-online-schema-change are
+//! never copied.
 
 use weft_actors::copier::sites::TableQuestion;
 use weft_actors::node::fill::CopyError;
@@ -14,10 +15,10 @@ pub struct SourceTables {
 }
 
 impl CopyPlanner<'_> {
-    /// Leaves out the tables that `without` chooses.
+    /// Lists the tables, except those that `without` chooses.
     ///
     /// # Errors
-    /// Here and below: the source cannot be asked.
+    /// This and the following methods fail if the source cannot be queried.
     pub async fn source_tables(self, without: TableFilter) -> Result<SourceTables, CopyError> {
         let (route, from) = (self.route, &self.route.direction.from);
         let copied: Vec<TableName> = self.look(from, TableQuestion::Tables { without }).await?;
@@ -36,7 +37,7 @@ impl CopyPlanner<'_> {
         Ok(SourceTables { copied, helpers })
     }
 
-    /// The tables that an operator means; all if there is no name.
+    /// Resolves the table names that an operator gave. Without names, returns all tables.
     pub(super) async fn named(self, names: &[String]) -> Result<Vec<TableName>, CopyError> {
         let (route, channel, from) = (self.route, &self.route.channel.name, &self.route.direction.from);
         let SourceTables { mut copied, helpers } = self.source_tables(TableFilter::default()).await?;

@@ -1,4 +1,5 @@
-//! Looks at both instances, and says what is to be done for each table.
+//! Plans a copy. It inspects the tables at the source and the target, and makes a job for each that says
+//! whether to create, fill or compare it.
 
 mod additions;
 
@@ -42,11 +43,11 @@ pub struct CopyPlanner<'a> {
 }
 
 impl CopyPlanner<'_> {
-    /// What `start = "copy"` does, beyond the tables that it has seen to. The way back of a channel only brings what the
-    /// first instance has nothing of.
+    /// Plans `start = "copy"` for the tables that `without` does not cover. A channel's reverse direction
+    /// copies only tables that are missing or empty at the first instance.
     ///
     /// # Errors
-    /// Here and below: an instance cannot be asked.
+    /// This and the following methods fail if an instance cannot be queried.
     pub async fn of_start(self, without: TableFilter) -> Result<Vec<PlannedJob>, CopyError> {
         let objects = if without == self.route.contents() { Vec::new() } else { self.object_jobs().await? };
         let tables = self.source_tables(without).await?.copied;
@@ -58,15 +59,16 @@ impl CopyPlanner<'_> {
         Ok(pairs.map(|pair| self.job(&pair, self.route.terms(&pair.table))).chain(objects).collect())
     }
 
-    /// What an operator's order does.
+    /// Plans a copy that an operator has ordered.
     ///
     /// # Errors
-    /// Also: it cannot be carried out as a whole.
+    /// Also fails if the order as a whole is not allowed.
     pub async fn of_order(self, order: &CopyOrder, now: Micros) -> Result<Vec<PlannedJob>, CopyError> {
         let (route, from) = (self.route, &self.route.direction.from);
-        // The status shows a gap of the source's capture some seconds before the direction has heard of it.
+        // The status shows a gap in the source's capture some seconds before the direction learns of it.
         let mut bridges = self.moves(None).await?.is_none();
-        // The way back too: no table is compared while it stands, and this one need not have noticed.
+        // The reverse direction is checked too. No table is compared while it is stopped, and this direction
+        // may not have noticed the gap.
         for direction in &route.channel.directions {
             let name = CopyRoute { direction, ..route }.name();
             bridges |= self.sites.ask_direction::<bool>(&name, DirectionRequest::IsAtGap).await?;
@@ -119,10 +121,10 @@ impl CopyPlanner<'_> {
         }))
     }
 
-    /// Has the jobs of a plan follow the source's statements from before the plan was made.
+    /// Runs `plan`, and makes its jobs follow the source's DDL from before the planning began.
     ///
     /// # Errors
-    /// Also: a table was renamed meanwhile, so that the plan may have missed it under both names.
+    /// Also fails if a table was renamed meanwhile, because the plan may have missed it under both names.
     pub async fn followed(
         self,
         plan: impl Future<Output = Result<Vec<PlannedJob>, CopyError>>,
@@ -142,7 +144,7 @@ impl CopyPlanner<'_> {
         self.sites.ask(&self.route.direction.from, CopyRequest::Moves(after)).await
     }
 
-    /// Those that the source has.
+    /// Inspects these tables at both instances, and omits those that the source lacks.
     pub async fn inspect(self, tables: &[TableName]) -> Result<Vec<TablePair>, CopyError> {
         let CopyRoute { channel, direction, .. } = self.route;
         let (transforms, mut pairs) = (channel.transforms(direction), Vec::new());
@@ -181,7 +183,7 @@ impl CopyPlanner<'_> {
         PlannedJob { job, refused, target_rows, deletes: Vec::new() }
     }
 
-    /// For people.
+    /// Describes a job for the operator.
     pub fn shown(self, PlannedJob { job, refused, deletes, .. }: &PlannedJob) -> PlannedTable {
         let from = &self.route.direction.from;
         let compared = match job.right.as_ref().or((!self.route.channel.is_two_way()).then_some(from)) {

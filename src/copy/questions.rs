@@ -1,4 +1,5 @@
-//! Answers a copy's questions about the tables of one database server.
+//! Runs the copy planner's requests about tables and schemas on one database server, and returns the replies
+//! as JSON.
 
 use std::sync::Arc;
 

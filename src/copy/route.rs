@@ -1,4 +1,5 @@
-//! One direction among the others: what they mean for the copy of a table.
+//! Describes one direction's place in the deployment, for planning a copy: which other directions bring a
+//! table to its target or pass it on, and which instance's rows win.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,7 @@ use crate::config::{Channel, Deployment, Direction};
 use crate::repair::scope::TableScope;
 use crate::repair::sites::RepairError;
 
-/// Tables go by their names at its source.
+/// A direction, with its channel and deployment. Methods take table names as they are at its source.
 #[derive(Clone, Copy)]
 pub struct CopyRoute<'a> {
     pub deployment: &'a Deployment,
@@ -43,7 +44,7 @@ impl<'a> CopyRoute<'a> {
         self.channel.tables_at(&self.direction.from)
     }
 
-    /// What `start = "copy"` has to see to.
+    /// What `start = "copy"` must copy.
     pub fn contents(self) -> TableFilter {
         self.channel.contents_at(&self.direction.from)
     }
@@ -80,15 +81,15 @@ impl<'a> CopyRoute<'a> {
         hides_data(&self.channel.transforms(self.direction), table)
     }
 
-    /// Whether a person means the table by this name, at either end.
+    /// Whether `name` refers to the table at either end, with or without its schema.
     pub fn is_called(self, table: &TableName, name: &str) -> bool {
         [table, &self.target_of(table)].into_iter().any(|one| one.to_string() == name || one.table == name)
     }
 
-    /// Who is compared.
+    /// The instances at which the table is compared.
     ///
     /// # Errors
-    /// A one-way target gets the table from elsewhere too.
+    /// A one-way target also receives the table from another source.
     pub fn scope(self, table: &TableName) -> Result<TableScope, RepairError> {
         let at_first = if self.is_first() { table.clone() } else { self.target_of(table) };
         TableScope::of(self.deployment, &self.channel.name, &at_first)
@@ -100,8 +101,8 @@ impl<'a> CopyRoute<'a> {
         CopyTerms { is_shared, is_fan_in, source_yields: false }
     }
 
-    /// Whether the table's rows at the target come from this source alone, and go no further. Else one that is in the way of a
-    /// change may be right, or its delete would travel on as the target's own.
+    /// Whether the target's rows come only from this source, and are replicated no further. Otherwise a row
+    /// that blocks a change may be correct, or deleting it would be replicated as the target's own change.
     pub fn is_only_way(self, table: &TableName) -> bool {
         let there = self.target_of(table);
         let mut onward =
@@ -109,7 +110,8 @@ impl<'a> CopyRoute<'a> {
         !self.terms(table).is_shared && !onward.any(|next| next.carries(&there))
     }
 
-    /// The directions into the source whose changes this one passes on. Their copied rows it does not: it waits for them.
+    /// The directions into the source whose changes this direction forwards. It does not forward their copied
+    /// rows, so it waits for their copies.
     pub fn upstream(self, table: &TableName) -> Vec<DirectionName> {
         let before = self.bringing(&self.direction.from, table).into_iter();
         before.filter(|before| self.passes_on(&before.direction.from, table)).map(CopyRoute::name).collect()
@@ -122,8 +124,8 @@ impl<'a> CopyRoute<'a> {
         onward.filter(|next| next.carries(&there) && next.passes_on(&self.direction.from, &there)).collect()
     }
 
-    /// The writers of `scope` by who is right first, the same for all copies that one file orders: the source comes before
-    /// the target, and behind the instance that it is itself copied from.
+    /// Orders the writers of `scope` by whose rows win. The source comes before the target, and after any
+    /// instance from which it is itself copied. All copies of one configuration get the same order.
     pub fn ranks(self, scope: &TableScope) -> Vec<usize> {
         let copies = |route: &CopyRoute<'_>| {
             route.channel.copies && route.is_first() && scope.directions.contains(&route.name())
@@ -142,7 +144,7 @@ impl<'a> CopyRoute<'a> {
         ranks
     }
 
-    /// The directions that bring the table of this name there.
+    /// The directions that replicate this table to the instance.
     fn bringing(self, instance: &str, table: &TableName) -> Vec<CopyRoute<'a>> {
         let into = CopyRoute::all(self.deployment).filter(|other| other.direction.to == instance);
         into.filter(|other| chooses(&other.channel.tables_at(instance), table)).collect()
@@ -156,7 +158,7 @@ impl<'a> CopyRoute<'a> {
     }
 }
 
-/// Some servers have names in lower case alone.
+/// Also tries the filter in lower case, because some servers store only lowercase names.
 fn chooses(filter: &TableFilter, table: &TableName) -> bool {
     let chooses = |filter: &TableFilter| match table.is_stored_objects() {
         true => may_be_chosen(filter, table),

@@ -73,7 +73,7 @@ impl DeleteScope {
         server: ServerOf<'_>,
         count: &mut SurplusCount,
     ) -> Result<(), VerifyError> {
-        // A survey names everything as its first instance does.
+        // A survey takes its column names from its first instance, so that one is always included.
         let needed: Vec<usize> = (0..self.scope.copies.len())
             .filter(|at| *at == 0 || *at == loser || self.keepers.contains(at))
             .collect();

@@ -14,7 +14,7 @@ use super::sites::{RepairAnswer, RepairError, RepairRequest, RepairSites};
 
 /// A node of an older release does not wait for progress before it replies.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// A direction is waited for as long as it gets on, and then so long.
+/// The wait for a direction ends once it has made no progress for this long.
 const STILL_MAX: Duration = Duration::from_secs(60);
 
 /// Fails at once if a direction is stopped, instead of after a comparison that takes hours.
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
     use crate::verify::session::SideServer;
 
-    /// Answers with these positions, as epoch and offset, one after the other.
+    /// Replies with these positions, as epoch and offset, one after the other.
     struct Scripted {
         tips: Mutex<VecDeque<(u32, u64)>>,
         watermarks: Mutex<VecDeque<(u32, u64)>>,

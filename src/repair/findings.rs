@@ -1,4 +1,5 @@
-//! Brings the result of any comparison to the marks, so that the status shows a difference until the table is equal.
+//! Publishes the result of any comparison to `weft.unverified`, so that the status shows a difference until
+//! the table is equal.
 //!
 //! The target of a channel's first direction stores the channel's differences.
 

@@ -1,5 +1,5 @@
-//! Compares a table without a key as a [multiset](weft_core::verify::multiset), with a barrier between the looks. Single rows
-//! of such a table cannot be repaired.
+//! Compares a table without a key as a [multiset](weft_core::verify::multiset), with a barrier between the
+//! readings. Single rows of such a table cannot be repaired.
 
 use std::collections::BTreeMap;
 
@@ -15,20 +15,20 @@ use super::sites::{RepairError, RepairSites};
 use crate::verify::keyless::KEPT_CHANGING;
 use crate::verify::survey::Survey;
 
-/// In barriers, and not in microseconds: nothing that was in flight outlasts one.
+/// These limits count barriers instead of microseconds, because no change stays in flight across a barrier.
 const PATIENCE: Patience = Patience { quiet_us: 2, busy_us: 2, give_up_us: 12 };
 
 pub struct WholeComparison {
-    /// At the survey's first instance.
+    /// The number of rows at the survey's first instance.
     pub rows: u64,
-    /// At least so many rows are missing or extra; 0: the tables are equal.
+    /// A lower bound on the missing or extra rows. Zero means that the tables are equal.
     pub different: u64,
 }
 
 /// Compares the survey's instance `at` with its first.
 ///
 /// # Errors
-/// A site is away, or the table changes too fast to tell.
+/// A site is unreachable, or the table changes too fast to tell.
 pub async fn compare_whole(
     sites: &dyn RepairSites,
     scope: &TableScope,

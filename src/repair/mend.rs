@@ -18,7 +18,7 @@ use super::sites::{RepairAnswer, RepairError, RepairRequest, RepairSites};
 use super::{barrier, keyless};
 use crate::verify::survey::{Survey, TableCopy};
 
-/// A table is given up at so many keys that are not repaired, because they are kept in memory.
+/// The repair of a table stops at this many unrepaired keys, because they are kept in memory.
 const LEFT_MAX: usize = 100_000;
 
 /// Who has asked for a repair, and what it may do.
@@ -47,7 +47,7 @@ impl<'a> TableMender<'a> {
     /// `report` is called for each key that differed, once the key is repaired or given up.
     ///
     /// # Errors
-    /// Here and below: a site is unreachable, or the table cannot be compared.
+    /// This and the following methods fail if a site is unreachable, or the table cannot be compared.
     pub async fn open(
         sites: &'a dyn RepairSites,
         scope: TableScope,

@@ -1,17 +1,18 @@
-//! `weft repair`: finds the rows that differ, says who is right, and has that site restate them.
+//! `weft repair`: finds the rows that differ, decides which site has the correct ones, and makes that site
+//! log them again so that they are replicated.
 //!
-//! The decisions are [`weft_core::repair`]'s. A node runs it, and keeps nothing: each group of rows is committed whole,
-//! and a repair that broke off is simply run again.
+//! The decisions are in [`weft_core::repair`]. A node runs the repair and stores no state. Each group of rows
+//! commits atomically, so an interrupted repair is simply run again.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `report` | what is asked for, and what comes of it |
-//! | `sites` | what the nodes that serve the instances are asked |
-//! | `scope` | which instances have a table |
-//! | `barrier` | waits until what is under way has arrived |
-//! | `findings` | brings the result of any comparison to the status |
-//! | `keyless` | compares a table without a key, whose rows cannot be repaired |
-//! | `mend` | connects the [rounds of a repair](weft_actors::repair) to the databases |
+//! | `report` | Defines the request and the result. |
+//! | `sites` | Defines the requests to the nodes that serve the instances. |
+//! | `scope` | Finds the instances that have a table. |
+//! | `barrier` | Waits until changes in flight have arrived. |
+//! | `findings` | Publishes the result of any comparison to the status. |
+//! | `keyless` | Compares a table without a key, whose rows cannot be repaired. |
+//! | `mend` | Connects the [rounds of a repair](weft_actors::repair) to the databases. |
 
 pub mod barrier;
 pub mod findings;
@@ -37,23 +38,25 @@ use report::{RepairOrder, RepairTable};
 use scope::TableScope;
 use sites::{ComparisonResult, RepairError, RepairSites};
 
-/// Before each further try of a table that could not be read.
+/// The pauses before each retry of a table that could not be read.
 const PAUSES: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(2)];
 
-/// One run.
+/// One run of a repair.
 pub struct Repair<'a> {
     pub deployment: &'a Deployment,
     pub sites: &'a dyn RepairSites,
     pub order: &'a RepairOrder,
-    /// As the audit log names them.
+    /// Who requested the repair, as the audit log names them.
     pub who: &'a str,
     /// What was found so far.
     pub found: &'a Board<Vec<RepairTable>>,
 }
 
 impl Repair<'_> {
+    /// Repairs the ordered tables.
+    ///
     /// # Errors
-    /// What keeps all tables from being repaired. What keeps one stands with it.
+    /// A problem that affects all tables. A problem with one table is recorded in that table's result.
     pub async fn run(&self) -> Result<(), RepairError> {
         let RepairOrder { channel, table, right, undo, .. } = self.order;
         if self.deployment.channels[channel].delay.is_some() {
@@ -108,7 +111,7 @@ impl Repair<'_> {
         }
     }
 
-    /// By their names at the channel's first instance.
+    /// Lists the tables to repair, by their names at the channel's first instance, with their estimated rows.
     async fn tables(&self) -> Result<Vec<(TableName, u64)>, RepairError> {
         let RepairOrder { channel, table, .. } = self.order;
         let pair =
@@ -154,7 +157,7 @@ impl Repair<'_> {
     }
 }
 
-/// A server or a node that stalls for some seconds does not cost a step of the repair: that begins again.
+/// Runs a step, and retries it if a server or node is unavailable for a few seconds.
 async fn patiently<T, Step: Future<Output = Result<T, RepairError>>>(
     step: impl Fn() -> Step,
     before_again: impl Fn(&VerifyError),

@@ -1,4 +1,4 @@
-//! What a repair is asked for, and what comes of it: the JSON of `/v1/repairs`.
+//! The request for a repair and its result, as the JSON of `/v1/repairs`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 pub use weft_actors::repair::rows::RepairKey;
 use weft_actors::repair::rows::key_text;
 
-/// Keys that are listed of a table: so many of those that are mended, and as many of the others.
+/// For each table, at most this many repaired keys are listed, and as many unrepaired ones.
 const LISTED_MAX: u64 = 100;
 
 /// A request for a repair.
@@ -80,7 +80,7 @@ impl RepairRun {
         open.map(|table| table.rows_expected.saturating_sub(table.rows)).sum()
     }
 
-    /// With its pace up to now.
+    /// Fills in the speed so far and the estimated time left.
     #[must_use]
     pub fn timed(self, now_ms: u64) -> RepairRun {
         let spent_ms = self.ended_ms.unwrap_or(now_ms).saturating_sub(self.started_ms);
@@ -106,7 +106,7 @@ pub enum RepairState {
 }
 
 impl RepairState {
-    /// Of a run that has ended with these tables.
+    /// The state of a run that has ended with these results.
     pub fn of(tables: &[RepairTable], broke_off: bool) -> RepairState {
         if tables.iter().any(|table| table.different > table.repaired) {
             RepairState::Different
@@ -137,7 +137,7 @@ pub struct RepairTable {
 }
 
 impl RepairTable {
-    /// Before it is compared once more, which finds those again that were not repaired.
+    /// Forgets the unrepaired keys before a retry, which will find them again.
     pub(super) fn forget_left(&mut self) {
         self.different = self.repaired;
         self.keys.retain(|key| key.repaired);

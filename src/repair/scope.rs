@@ -1,4 +1,5 @@
-//! Which instances have a table. A restated row reaches them all, whichever channel was named.
+//! Finds all instances that have a copy of a table, across channels. A repaired row reaches all of them,
+//! whichever channel the operator named.
 
 use weft_core::site::DirectionName;
 use weft_core::tables::TableName;
@@ -9,22 +10,24 @@ use crate::verify::survey::TableCopy;
 
 #[derive(Debug)]
 pub struct TableScope {
-    /// The channel's first instance, those joined with it both ways, then their one-way targets.
+    /// The channel's first instance, then those connected to it by two-way channels, then their one-way
+    /// targets.
     pub copies: Vec<TableCopy>,
-    /// So many of the first may be right.
+    /// The number of leading `copies` that accept writes, and so may have the correct rows.
     pub writers: usize,
     pub directions: Vec<DirectionName>,
-    /// Over so many directions a change goes at most.
+    /// The maximum number of directions that a change passes through.
     pub hops: usize,
-    /// A direction that is copying counts as one that does not run: rows that it has yet to bring are no differences.
+    /// Treats a direction that is copying as not running, because the rows that it has yet to copy are not
+    /// differences.
     pub waits_for_copies: bool,
 }
 
 impl TableScope {
-    /// `table` as the channel's first instance calls it.
+    /// `table` is the name at the channel's first instance.
     ///
     /// # Errors
-    /// A one-way target gets the table from elsewhere too.
+    /// A one-way target also receives the table from another source.
     pub fn of(deployment: &Deployment, channel: &str, table: &TableName) -> Result<TableScope, RepairError> {
         let scope = TableScope::reached(deployment, channel, table);
         match scope.shared_targets(deployment).pop() {
@@ -36,11 +39,11 @@ impl TableScope {
         }
     }
 
-    /// The same for a comparison, which changes nothing. So it can leave out another channel's target that gets the table
-    /// from elsewhere too.
+    /// Like [`Self::of`], for a comparison. That changes nothing, so it can omit another channel's target
+    /// that has a second source for the table.
     ///
     /// # Errors
-    /// The channel's own target does.
+    /// The channel's own target has a second source for the table.
     pub fn to_compare(
         deployment: &Deployment,
         channel: &str,
@@ -77,7 +80,7 @@ impl TableScope {
         if scope.directions.len() < scope.writers * (scope.writers - 1) {
             scope.hops = scope.writers;
         }
-        // A delayed copy differs by design, and gets what is restated in its time.
+        // A delayed target differs by design, and receives repaired rows after its delay.
         let follows = |one: &Channel| !one.is_two_way() && (one.delay.is_none() || one.name == channel);
         (0..scope.writers).for_each(|writer| scope.add_targets(deployment, writer, follows));
         scope
@@ -98,7 +101,8 @@ impl TableScope {
         shared
     }
 
-    /// Where names differ, the configuration has a channel from the first to each of the others: that one is met first.
+    /// Adds the targets of one instance. If table names differ, the configuration has a channel from the
+    /// first instance to each other one, and that channel is visited first.
     fn add_targets(&mut self, deployment: &Deployment, from: usize, takes_part: impl Fn(&Channel) -> bool) {
         let TableCopy { instance, table, .. } = self.copies[from].clone();
         for (channel, one) in deployment.directions().filter(|(_, one)| one.from == instance) {
@@ -118,10 +122,10 @@ impl TableScope {
         }
     }
 
-    /// The instance's index.
+    /// Returns the index of an instance that accepts writes.
     ///
     /// # Errors
-    /// Its rows do not reach the others.
+    /// The instance's rows are not replicated to the others.
     pub fn writer(&self, instance: &str) -> Result<usize, RepairError> {
         let names: Vec<&str> =
             self.copies[..self.writers].iter().map(|copy| copy.instance.as_str()).collect();
@@ -140,7 +144,7 @@ mod tests {
 
     use super::*;
 
-    /// Of channels such as `a=b` (both ways) and `a>c`.
+    /// A deployment with channels such as `a=b` (two-way) and `a>c` (one-way).
     fn deployment(channels: &str) -> Deployment {
         let mut text = "cluster = 'shop'\n".to_owned();
         for (site, port) in ["a", "b", "c", "d"].into_iter().zip(7001..) {
@@ -159,7 +163,7 @@ mod tests {
         Deployment::parse(Path::new("weft.toml"), &text).expect("it may run")
     }
 
-    /// The first channel is named. Instances, writers and hops.
+    /// Describes the scope of the first channel: its instances, writers and hops.
     fn scope(channels: &str) -> Result<(String, usize, usize), String> {
         let scope = TableScope::of(&deployment(channels), "c0", &TableName::new("shop", "t"))
             .map_err(|error| error.to_string())?;

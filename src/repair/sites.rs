@@ -1,4 +1,5 @@
-//! What a repair asks of the nodes that serve the instances.
+//! The requests that a repair or comparison sends to the nodes that serve the instances, with their replies
+//! and errors.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,19 +15,19 @@ use weft_core::verify::RowKey;
 use crate::verify::VerifyError;
 use crate::verify::session::SideServer;
 
-/// Instances go by their full names. Every request may arrive twice.
+/// Reaches instances by their full names. Any request may be delivered twice.
 pub trait RepairSites: Send + Sync {
     /// Where queries at the instance are run.
     fn server(&self, instance: &str) -> SideServer;
-    /// The same at a native replica of it that is not behind, where it has one.
+    /// Like [`Self::server`], but prefers an up-to-date native replica.
     fn replica(&self, instance: &str) -> SideServer;
-    /// Has the node answer that serves the instance.
+    /// Sends a request to the node that serves the instance.
     fn ask<'a>(
         &'a self,
         instance: &'a str,
         request: RepairRequest,
     ) -> BoxFuture<'a, Result<RepairAnswer, RepairError>>;
-    /// The same, without waiting for a site that does not answer.
+    /// Like [`Self::ask`], but does not wait for an unreachable site.
     fn ask_once<'a>(
         &'a self,
         instance: &'a str,
@@ -38,13 +39,14 @@ pub trait RepairSites: Send + Sync {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum RepairRequest {
-    /// The SCN that holds everything committed there until now.
+    /// Asks for an SCN that covers everything committed at the instance so far.
     Tip,
-    /// Of a direction into the instance; refused unless it runs.
+    /// Asks for the watermark of a direction into the instance. It is refused unless the direction is
+    /// running.
     Watermark {
         channel: String,
         from: String,
-        /// Refused also where this is held, by the source's name.
+        /// Also refused while this table is held. The name is the source's.
         #[serde(default)]
         table: Option<TableName>,
         /// Also refused while the direction copies existing rows.
@@ -58,7 +60,7 @@ pub enum RepairRequest {
         table: TableName,
         keys: Vec<RowKey>,
     },
-    /// The first of these groups, and as many more as a second allows.
+    /// Restates the first group, and as many more as fit into a second.
     Restate {
         channel: String,
         who: String,
@@ -67,7 +69,7 @@ pub enum RepairRequest {
     },
     /// See [`weft_core::verify::successors::of`].
     Successors(TableName),
-    /// The result of a comparison, for the instance's marks.
+    /// Stores the result of a comparison in the instance's `weft.unverified`.
     Found {
         channel: String,
         table: TableName,
@@ -82,13 +84,14 @@ pub enum RepairRequest {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub enum RepairAnswer {
-    /// To `Tip` and `Watermark`.
+    /// The reply to `Tip` and `Watermark`.
     Scn(Option<Scn>),
     Looked(Vec<StoredRow>, LedgerTimes),
     Tables(BTreeSet<TableName>),
-    /// So many groups were restated, or skipped as one of their rows was being written. Or so many marks were changed.
+    /// The number of groups that were restated, or skipped because a row was being written. For other
+    /// requests, the number of changed marks.
     Handled(usize),
-    /// The table or one of its rows is in the way: asking again does not help.
+    /// The table or one of its rows prevents the request, and retrying does not help.
     Unfit(String),
 }
 
@@ -116,20 +119,21 @@ pub enum ComparisonResult {
 
 #[derive(Debug, thiserror::Error)]
 pub enum RepairError {
-    /// The run ends: what the site has written and not sent would lose to a repair.
+    /// A site or direction is unavailable. The whole run ends, because that site's unsent writes would lose
+    /// to a repair.
     #[error(
         "comparing or repairing requires all sites to be reachable and all directions between them to be \
          running: {0}"
     )]
     Away(String),
-    /// The table is left.
+    /// This table is skipped.
     #[error("{0}")]
     Refused(String),
     #[error(transparent)]
     Compare(#[from] VerifyError),
 }
 
-/// An answer in the place of the one that was asked for.
+/// Converts a reply other than the expected one.
 impl From<RepairAnswer> for RepairError {
     fn from(answer: RepairAnswer) -> RepairError {
         match answer {

@@ -1,9 +1,10 @@
-//! A transform's condition as SQL over the table `t`, for a session with `utf8mb4`.
+//! Translates a transform's row filter to an SQL condition on the table `t`, so that only replicated rows are
+//! compared. The session must use `utf8mb4`.
 
 use weft_core::filter::transform::parse::{Expr, Literal};
 use weft_core::tables::quote;
 
-/// In parentheses where something could bind otherwise.
+/// The result is fully parenthesized.
 pub fn sql(expr: &Expr) -> String {
     let column = |name: &String| format!("t.{}", quote(name));
     let joined = |list: &[Expr], by: &str| format!("({})", list.iter().map(sql).collect::<Vec<_>>().join(by));
@@ -22,7 +23,7 @@ pub fn sql(expr: &Expr) -> String {
     }
 }
 
-/// Text has no backslash: no `sql_mode` reads it otherwise.
+/// Strings contain no backslashes, so they mean the same in every `sql_mode`.
 fn literal(literal: &Literal) -> String {
     match literal {
         Literal::Number(number) => number.clone(),

@@ -35,10 +35,11 @@ pub(super) async fn bucket_sums(
     Ok([left, right])
 }
 
-/// Notes a difference in `found` as one with an empty key.
+/// Compares the table, and records a difference in `found` with an empty key.
 ///
 /// # Errors
-/// `Unfit` says what is left unknown, also where the table differs.
+/// `Unfit` says what could not be determined. It is also returned if the table differs, because the rows
+/// cannot be named.
 pub(super) async fn compare(
     (left, right): (&mut Side, &mut Side),
     plan: &Plan,
@@ -71,7 +72,7 @@ pub(super) async fn compare(
                 )));
             }
             Some(MultisetVerdict::KeptChanging) => return Err(VerifyError::Unfit(KEPT_CHANGING.to_owned())),
-            // Each look reads the whole table, so the servers rest as long as it took.
+            // Each pass reads the whole table, so the servers get a pause of the same length.
             None => tokio::time::sleep(looked.elapsed().max(Duration::from_millis(LOOK_AGAIN_MS))).await,
         }
     }

@@ -1,7 +1,7 @@
-//! `weft verify`: compares the tables of channels on both sides while they may be written.
+//! `weft verify`, which compares a channel's tables at two instances while applications keep writing.
 //!
-//! The walk and the verdicts are [`weft_core::verify`]'s; here are the questions in SQL
-//! ([`sql`]), who asks them ([`session`]), the tables as each side has them ([`tables`]), and what is printed ([`report`]).
+//! [`weft_core::verify`] chooses the key ranges and decides what differs. This module reads the definitions
+//! ([`tables`]), builds the queries ([`sql`]), runs them ([`session`]) and reports the results ([`report`]).
 
 mod condition;
 mod documents;
@@ -45,11 +45,11 @@ pub struct PairToCompare {
     pub stored_objects: bool,
 }
 
-/// What a verification came to.
+/// The overall result of a comparison.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
     Identical,
-    /// Differences were found; tables may be among them that could not be compared.
+    /// Differences were found. Some tables may not have been compared.
     Different,
     CouldNotCompare,
 }
@@ -65,29 +65,30 @@ impl Verdict {
     }
 }
 
-/// Is told how a comparison goes on.
+/// Receives the progress and results of a comparison.
 pub trait Listener: Send {
-    /// What is found, as a line for people.
+    /// Receives a line of output for the operator.
     fn line(&mut self, _text: String) {}
     /// These tables of a pair are compared next, in this order.
     fn tables(&mut self, _pair: &PairToCompare, _tables: &BTreeSet<TableName>) {}
-    /// What was found in a table so far.
+    /// Receives the results for a table so far.
     fn goes_on(&mut self, _pair: &PairToCompare, _found: &TableReport) {}
-    /// What was found in a table in the end.
+    /// Receives the final results for a table.
     fn compared(&mut self, _pair: &PairToCompare, _found: &TableReport) {}
     /// Whether the values of rows that differ are read too.
     fn wants_values(&self) -> bool {
         false
     }
-    /// All is compared; the last line follows.
+    /// Called when everything is compared, before the summary line.
     fn ends(&mut self, _report: &Report) {}
-    /// A table is left once so many of its keys differ: each is looked up alone, and kept.
+    /// The comparison of a table stops at this many differing keys, because each is looked up separately and
+    /// kept in memory.
     fn differences_max(&self) -> usize {
         usize::MAX
     }
 }
 
-/// Wants the lines alone.
+/// A listener that only prints the lines.
 struct Printed<'a>(&'a mut (dyn FnMut(String) + Send));
 
 impl Listener for Printed<'_> {
@@ -99,7 +100,7 @@ impl Listener for Printed<'_> {
 /// Why a pair or a table could not be compared.
 #[derive(Debug, thiserror::Error)]
 pub enum VerifyError {
-    /// The table, as the sides have it.
+    /// The table's definitions or contents prevent a comparison.
     #[error("{0}")]
     Unfit(String),
     #[error(transparent)]
@@ -121,7 +122,7 @@ pub async fn compare(
     compare_for(pairs, patience, &mut Printed(print)).await
 }
 
-/// Compares all pairs, and tells how that goes on.
+/// Compares all pairs, and reports the progress to `listener`.
 pub async fn compare_for(
     pairs: Vec<PairToCompare>,
     patience: Patience,
@@ -155,7 +156,7 @@ async fn compare_pair(
     let mut left = Side::connect(&pair.left, &pair.channel).await?;
     let mut right = Side::connect(&pair.right, &pair.channel).await?;
     let [left_tables, on_right] = compared_tables(pair, (&mut left, &mut right)).await?;
-    // By the names that the right side has for them.
+    // Keyed by the tables' names on the right side.
     let mut on_left: BTreeMap<TableName, Option<&TableTransform>> = BTreeMap::new();
     for table in left_tables {
         let transform = pair.transforms.of(&table);
@@ -310,7 +311,7 @@ async fn answer(
         }
         Ask::Again { keys, wait_ms } => {
             tokio::time::sleep(Duration::from_millis(*wait_ms)).await;
-            // Both, always: each remembers what it saw.
+            // Both sides are always asked, because each remembers the marks that it saw last.
             let (busy_left, busy_right) =
                 tokio::try_join!(left.applied_anything(), right.applied_anything())?;
             let (at_left, mut at_right) = tokio::try_join!(

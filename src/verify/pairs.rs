@@ -1,4 +1,4 @@
-//! Which instances are compared for a channel, and where they are.
+//! Lists the pairs of instances to compare for each channel, and finds their servers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use crate::config::{Channel, ConfigError, Deployment, Instance, ServerAccess};
 use weft_mysql::connect::Endpoint;
 use weft_mysql::servers::Servers;
 
-/// Why it is not known where an instance is.
+/// Why an instance's server could not be found.
 #[derive(Debug, thiserror::Error)]
 pub enum WhereError {
     /// A password cannot be read here.
@@ -18,7 +18,7 @@ pub enum WhereError {
     NoPrimary(String),
 }
 
-/// What the channels keep equal, every pair of instances once; `channel`: of that one alone.
+/// Returns each pair of instances that a channel keeps equal. If `channel` is given, returns only its pairs.
 pub fn of(
     deployment: &Deployment,
     channel: Option<&str>,
@@ -44,15 +44,15 @@ pub fn of(
     pairs
 }
 
-/// A delayed copy differs by design: it is compared only where it is named.
+/// A delayed channel differs by design, so it is compared only if it is named.
 fn is_wanted(channel: &Channel, named: Option<&str>) -> bool {
     named.map_or(channel.delay.is_none(), |name| name == channel.name)
 }
 
-/// The same for a program that gets at all of them.
+/// Like [`of`], for a process that connects to all instances directly.
 ///
 /// # Errors
-/// An instance cannot be found from here.
+/// An instance cannot be found from this machine.
 pub async fn from_here(
     deployment: &Deployment,
     channel: Option<&str>,
@@ -66,11 +66,11 @@ pub async fn from_here(
     Ok(of(deployment, channel, |name| places[name].clone()))
 }
 
-/// Where the instance's primary is. An only server is taken for it without asking: whoever connects
-/// says what is wrong with it.
+/// Finds the instance's primary. An only server is returned without a check, because connecting to it reports
+/// any problem.
 ///
 /// # Errors
-/// A password cannot be read here, or none of several servers is the primary.
+/// A password cannot be read on this machine, or none of several servers is the primary.
 pub async fn primary_of(instance: &Instance) -> Result<Endpoint, WhereError> {
     let endpoints: Vec<Endpoint> = instance.servers()?.iter().map(ServerAccess::endpoint).collect();
     let servers = Servers::new(&instance.name, endpoints);

@@ -1,4 +1,4 @@
-//! What a comparison found.
+//! The results of a comparison, by channel, table and row, and their output as text and JSON.
 
 use std::fmt;
 
@@ -44,7 +44,7 @@ pub struct RowDifference {
     pub missing_at: Option<String>,
     /// The columns that differ, where both have the row.
     pub columns: Vec<String>,
-    /// What the sides hold there, where that was asked for.
+    /// The values at each side, if they were requested.
     pub rows: Vec<ShownRow>,
 }
 
@@ -86,8 +86,8 @@ impl fmt::Display for RowDifference {
 }
 
 impl ChannelReport {
-    /// Row keys, and tables and columns of one side alone, that differ. None: there may be more, or some where
-    /// none was found, as not all could be compared.
+    /// Counts the differing keys, and the tables and columns that only one side has. Returns `None` if none
+    /// were found but the comparison was incomplete.
     pub fn different(&self) -> Option<u64> {
         let found =
             self.tables.iter().map(|table| table.shape.len() + table.differences.len()).sum::<usize>();

@@ -1,4 +1,5 @@
-//! A session at one side: with the server itself, or by way of whoever gets at it.
+//! Runs a comparison's queries at one instance, either over a direct connection or through a node that can
+//! reach it.
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,9 +19,9 @@ use weft_mysql::grants::SHOW_GRANTS;
 /// Where the statements of a side are run.
 #[derive(Clone)]
 pub enum SideServer {
-    /// At a server that this program gets at.
+    /// This process connects to the server directly.
     Here(Endpoint),
-    /// By another program, at the server that it gets at.
+    /// Another process runs the statements on this one's behalf.
     Elsewhere(Arc<dyn Elsewhere>),
 }
 
@@ -33,25 +34,25 @@ impl fmt::Debug for SideServer {
     }
 }
 
-/// Runs statements at a server that this program does not get at.
+/// Runs statements at a server that this process cannot reach.
 pub trait Elsewhere: Send + Sync {
     /// # Errors
-    /// One line: why there is no answer.
+    /// A one-line description of the failure.
     fn run(&self, statement: ReadStatement) -> BoxFuture<'_, Result<TextRows, String>>;
 }
 
-/// One statement that reads.
+/// One read-only statement.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReadStatement {
     pub sql: String,
-    /// Of its question marks.
+    /// The values of the statement's parameters.
     pub values: Vec<String>,
 }
 
 /// Rows as texts; None: NULL.
 pub type TextRows = Vec<Vec<Option<String>>>;
 
-/// Why there is no session.
+/// Why a session could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     #[error(transparent)]
@@ -84,7 +85,7 @@ impl CompareSession {
     }
 
     /// # Errors
-    /// What the server, or whoever gets at it, says.
+    /// The error of the server, or of the node that relays the query.
     pub(super) async fn rows<T: RowAnswer>(
         &mut self,
         sql: String,
@@ -124,7 +125,7 @@ fn from_texts<T: RowAnswer>(texts: Vec<Option<String>>) -> Result<T, String> {
         .map_err(|found| format!("the query result unexpectedly contains {found}"))
 }
 
-/// Reads for whoever cannot get at the server.
+/// Runs queries on behalf of a process that cannot reach the server.
 pub struct Reader(Conn);
 
 impl Reader {
@@ -137,11 +138,12 @@ impl Reader {
         Ok(Reader(conn))
     }
 
-    /// Runs a statement that reads. Nodes may read each other's tables anyway, as any of them may change what is
-    /// replicated; but none may write by this: a prepared statement is a single one, and must be a query.
+    /// Runs a read-only statement. Nodes may read each other's tables, because any of them can change what is
+    /// replicated anyway. They cannot write through this method, because a prepared statement is a single
+    /// one, and it must be a query.
     ///
     /// # Errors
-    /// What the server says, or that it is no query.
+    /// The statement fails, or is not a query.
     pub async fn run(&mut self, statement: &ReadStatement) -> Result<TextRows, String> {
         if statement.sql == SHOW_GRANTS {
             let lines: Vec<String> = self.0.query(SHOW_GRANTS).await.map_err(|error| error.to_string())?;

@@ -1,4 +1,5 @@
-//! One side of a comparison: a session that answers its questions.
+//! One side of a comparison. It runs the queries for table definitions, keys and row hashes at one instance,
+//! and parses their results.
 
 pub(super) mod objects;
 
@@ -92,7 +93,7 @@ impl Side {
         Ok(names.filter(|name| filter.chooses(&case.name(name.clone()))).collect())
     }
 
-    /// How many rows the server takes its tables to have.
+    /// The server's estimate of each table's rows.
     pub(super) async fn sizes(&mut self) -> Result<BTreeMap<TableName, u64>, VerifyError> {
         let sql = "SELECT TABLE_SCHEMA, TABLE_NAME, IFNULL(TABLE_ROWS, 0) FROM information_schema.TABLES";
         let all: Vec<(String, String, u64)> = self.query("reading table sizes", sql.to_owned()).await?;
@@ -153,7 +154,7 @@ impl Side {
         Ok(RangeDigest { rows, hashes: u128::from(high) << 64 | u128::from(low) })
     }
 
-    /// Of a whole table without a key.
+    /// Returns the bucket sums of a whole table that has no key.
     pub(super) async fn bucket_sums(&mut self, plan: &Plan, which: Which) -> Result<BucketSums, VerifyError> {
         let doing = format!("hashing {}", plan.table(which));
         let rows: Vec<TextRow> = self.query(&doing, sql::bucket_sums(plan, which)).await?;
@@ -225,7 +226,8 @@ impl Side {
         self.query("normalizing JSON documents", sql::normalized_hashes(texts)).await
     }
 
-    /// The row for people, by column: all compared ones where `columns` names none. Empty if it is not there.
+    /// Reads a row's values for display. If `columns` is empty, returns all compared columns. Returns nothing
+    /// if the row does not exist.
     pub(super) async fn values(
         &mut self,
         plan: &Plan,
@@ -246,7 +248,7 @@ impl Side {
         Ok(wanted.map(|(column, text)| (column.name.clone(), text.map(cut))).collect())
     }
 
-    /// For each key, `what` of its row.
+    /// For each key, selects the expressions `what` from its row.
     pub(super) async fn look_up_keys(
         &mut self,
         (plan, which): (&Plan, Which),
@@ -257,7 +259,7 @@ impl Side {
         self.look_up((plan, which), what, &columns, keys).await
     }
 
-    /// For each of `values`, `what` of the row that has it in these columns.
+    /// For each of `values`, selects the expressions `what` from the row that has it in these columns.
     pub(super) async fn look_up(
         &mut self,
         (plan, which): (&Plan, Which),
@@ -281,7 +283,7 @@ impl Side {
         Ok(found)
     }
 
-    /// Whether the channel wrote a mark here since the last look.
+    /// Whether the channel has written a mark at this side since the previous call.
     pub(super) async fn applied_anything(&mut self) -> Result<bool, VerifyError> {
         let channel = self.channel.clone();
         let there: Vec<u8> = self
@@ -359,14 +361,15 @@ fn information_column(
     }
 }
 
-/// Whether the column is a text in a collation that Weft does not weigh.
+/// Whether the column is text in a collation for which Weft computes no collation keys.
 fn is_known_by_bytes(column: &ColumnDefinition) -> bool {
     let is_unknown = |name: &str| id_of(&name.replace("utf8_", "utf8mb3_")).is_none();
     !matches!(column.data_type.as_str(), "enum" | "set")
         && column.collation.as_deref().is_some_and(is_unknown)
 }
 
-/// None: the key is on an expression, or is a primary key in which only a row and itself are equal.
+/// Returns the parts of a key in which different rows can collide. Returns `None` for a key on an expression,
+/// and for a primary key that identifies rows exactly.
 fn contested_parts(table: &TableDefinition, key: &KeyDefinition) -> Option<UniqueParts> {
     let (mut parts, mut is_contested) = (UniqueParts::new(), key.name != PRIMARY);
     for part in &key.parts {

@@ -1,4 +1,5 @@
-//! The questions of a comparison as SQL.
+//! Builds the SQL queries of a comparison, which select range boundaries, digests of key ranges and hashes of
+//! rows.
 
 use weft_core::sink::literal::hex;
 use weft_core::tables::quote;
@@ -8,7 +9,7 @@ use super::tables::{InformationColumn, Plan, json_hash};
 use weft_mysql::dialect::Dialect;
 use weft_mysql::key_match::{KeyComparison, after_key, all_match, candidates, joined};
 
-/// Keys of one statement.
+/// The maximum number of keys in one statement.
 pub(super) const KEYS_MAX: usize = 1_000;
 
 /// The key of the `rows`-th row after `after`.
@@ -28,8 +29,9 @@ pub(super) fn keys(plan: &Plan, side: Which, after: Option<&RowKey>, rows: usize
     )
 }
 
-/// Number of rows, number of hashes (fewer if a row was too long for one), and both halves of their
-/// exclusive or. Without a LIMIT the server puts the expression in the place of each `h`, and hashes each row three times.
+/// Selects the number of rows, the number of hashes, and both halves of the hashes' XOR. There are fewer
+/// hashes if a row is too long. The LIMIT keeps the server from inlining `h`, which would hash each row three
+/// times.
 pub(super) fn digest(plan: &Plan, side: Which, range: &KeyRange) -> String {
     format!(
         "SELECT COUNT(*), COUNT(h), IFNULL(BIT_XOR(CAST(CONV(LEFT(h,16),16,10) AS UNSIGNED)),0), \
@@ -68,12 +70,12 @@ pub(super) fn hashes(plan: &Plan, side: Which, range: &KeyRange) -> String {
     format!("SELECT {},{} {}", plan.row_hash(side), plan.key_texts(side), from(plan, side, range))
 }
 
-/// Number in the list, and `what`, for the rows with these keys that are there.
+/// Selects the list index and `what` for each of these keys whose row exists.
 pub(super) fn by_keys(dialect: Dialect, plan: &Plan, side: Which, what: &str, keys: &[RowKey]) -> String {
     by_values(dialect, plan, side, what, &plan.key(side).collect::<Vec<_>>(), keys)
 }
 
-/// The same by the columns of any unique key.
+/// Like [`by_keys`], for the columns of any unique key.
 pub(super) fn by_values(
     dialect: Dialect,
     plan: &Plan,
@@ -117,12 +119,12 @@ fn compared(column: &InformationColumn, value: String) -> KeyComparison {
             let charset = collation.split('_').next().unwrap_or(collation);
             (name, format!("CONVERT({value} USING {charset}) COLLATE {collation}"))
         }
-        // As a text, a day that its month has not is not looked for in the index.
+        // An invalid date in a string is not looked up in the index.
         (None, "date") => (name, format!("CAST({value} AS DATE)")),
         (None, "datetime") => (name, format!("CAST({value} AS DATETIME(6))")),
-        // MySQL printed fewer digits of it than tell one double from the next.
+        // MySQL prints a FLOAT with too few digits to compare it as a double.
         (None, "float") => (name, format!("CAST({value} AS FLOAT)")),
-        // By itself it is compared as a floating-point number, or a signed one.
+        // Without the cast, a SET is compared as a floating-point or signed number.
         (None, "set") => (format!("CAST({name} AS UNSIGNED)"), value),
         (None, _) => (name, value),
     };
@@ -152,7 +154,7 @@ fn from(plan: &Plan, side: Which, range: &KeyRange) -> String {
     }
     if let Some(upto) = &range.upto {
         bounds.push(format!("NOT ({})", strictly_after(plan, side, upto)));
-        // The same once more, in a form that the optimizer makes a range of.
+        // Repeats the bound in a form that the optimizer turns into a range.
         bounds.push(first(plan, side, upto, '<'));
     }
     let filter = if bounds.is_empty() { String::new() } else { format!(" WHERE {}", bounds.join(" AND ")) };

@@ -1,4 +1,5 @@
-//! One table at any number of instances, each compared with the first: what a repair asks.
+//! Compares one table across any number of instances, each against the first. Repairs and copies use this to
+//! find the keys that differ, and what each instance has for them.
 
 pub mod surplus;
 
@@ -22,7 +23,7 @@ use super::side::{Side, compared_tables};
 use super::tables::{InformationColumn, InformationTable, Plan, UniqueParts};
 use super::{PairToCompare, VerifyError, answer, documents, keyless};
 
-/// A stretch ends at so many rows, or keys that differ.
+/// One step of the comparison ends at this many rows, or this many differing keys.
 const STRETCH_ROWS: u64 = 50_000;
 const STRETCH_KEYS: usize = 1_000;
 
@@ -39,16 +40,16 @@ pub struct TableCopy {
 /// A session at each instance. All lists are in their order.
 pub struct Survey {
     sides: Vec<Side>,
-    /// The first has one too, of itself with itself.
+    /// How each instance is compared with the first. The first is paired with itself.
     plans: Vec<Plan>,
-    /// Their columns are `known_as` what the first calls them.
+    /// The `known_as` of their columns is the name at the first instance.
     tables: Vec<InformationTable>,
 }
 
-/// The tables that either side has, by their names at the left, and about how many rows they have there.
+/// Lists the tables that either side has, by their names at the left, with their estimated rows there.
 ///
 /// # Errors
-/// Here and below: a server does not answer.
+/// This and the following functions fail if a server does not respond.
 pub async fn tables_of(pair: &PairToCompare) -> Result<Vec<(TableName, u64)>, VerifyError> {
     let mut left = Side::connect(&pair.left, "").await?;
     let mut right = Side::connect(&pair.right, "").await?;
@@ -122,7 +123,7 @@ impl Survey {
         }
     }
 
-    /// Sets a cursor of no survey, or of another, to the first row.
+    /// Resets the cursor to the first row, unless it belongs to these instances and this primary key.
     pub fn aim(&self, cursor: &mut SurveyCursor) {
         let names: Vec<&str> = self.sides.iter().map(|side| side.name.as_str()).collect();
         let of = format!("{}: {}", names.join(", "), self.tables[0].primary_key.join(", "));
@@ -136,7 +137,8 @@ impl Survey {
         self.plans[0].is_keyless()
     }
 
-    /// Of a table without a key, at the first instance and at the one with this index, which is not 0.
+    /// Returns the bucket sums of a table without a key, at the first instance and at the instance `at`,
+    /// which must not be 0.
     pub async fn bucket_sums(&mut self, at: usize) -> Result<[BucketSums; 2], VerifyError> {
         let (first, others) = self.sides.split_first_mut().expect("a channel has instances");
         keyless::bucket_sums(first, &mut others[at - 1], &self.plans[at]).await
@@ -153,8 +155,8 @@ impl Survey {
         Ok(Vec::from_iter(is_suspect.then(|| RowKey(Vec::new()))))
     }
 
-    /// Compares the next stretch, and moves the cursor behind it. Gives the keys that differ, or of which a change is under
-    /// way; None: all is compared.
+    /// Compares the next range of rows, and advances the cursor. Returns the keys that differ or have a
+    /// change in flight, or `None` if everything has been compared.
     pub async fn suspects(&mut self, cursor: &mut SurveyCursor) -> Result<Option<Vec<RowKey>>, VerifyError> {
         self.aim(cursor);
         if self.is_keyless() && cursor.done + 1 < self.sides.len() {
@@ -205,7 +207,8 @@ impl Survey {
         Ok(rows)
     }
 
-    /// Each of these keys with the others whose row has, at some instance, a unique value that its own has at some.
+    /// Pairs each of these keys with the keys of other rows that hold one of its row's unique values, at any
+    /// instance.
     pub async fn rivals(&mut self, keys: &[RowKey]) -> Result<Vec<(RowKey, RowKey)>, VerifyError> {
         let mut rivals = Vec::new();
         for names in self.unique_keys() {
@@ -234,7 +237,7 @@ impl Survey {
         Ok(rivals)
     }
 
-    /// Of all instances, by the first one's names of their columns.
+    /// The unique keys of all instances, with the first instance's column names.
     fn unique_keys(&self) -> BTreeSet<UniqueParts> {
         let mut keys = BTreeSet::new();
         for table in &self.tables {
@@ -246,7 +249,8 @@ impl Survey {
         keys
     }
 
-    /// A column of this instance and another instance that lacks it: its rows would stop a direction.
+    /// Returns a column of this instance, and another instance that lacks it. Rows with that column would
+    /// stop a direction.
     pub fn lacking(&self, of: usize) -> Option<(&str, &str)> {
         self.tables[of].columns.iter().filter(|column| !column.generated).find_map(|column| {
             let lacks =
@@ -286,10 +290,10 @@ impl Survey {
         })
     }
 
-    /// A key as a person types it: see [`values_of`].
+    /// Parses a key that an operator typed: see [`values_of`].
     ///
     /// # Errors
-    /// It is none of this table.
+    /// It is not a valid key of this table.
     pub fn typed_key(&self, text: &str) -> Result<RowKey, VerifyError> {
         let names = &self.tables[0].primary_key;
         let typed = |values: Vec<&str>| {

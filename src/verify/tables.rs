@@ -1,4 +1,5 @@
-//! A table as each side has it, and how the two are compared.
+//! Plans how a table is compared. From its definitions at both sides, it builds SQL expressions that give
+//! equal hashes exactly if the values are equal, even if types or names differ.
 
 use weft_core::filter::transform::TableTransform;
 use weft_core::filter::transform::mask::Mask;
@@ -20,7 +21,7 @@ pub(super) struct InformationColumn {
     pub name: String,
     /// Its name on the right side.
     pub known_as: String,
-    /// What the right side gets instead of its values.
+    /// The mask that replaces its values on the right side.
     pub mask: Option<Mask>,
     /// `DATA_TYPE`, for example `varchar`.
     pub data_type: String,
@@ -97,7 +98,7 @@ impl InformationColumn {
         }
     }
 
-    /// Values may be too long to be joined to one text with others.
+    /// Whether values may be too long to be concatenated with others, so that they are hashed first.
     fn is_long(&self) -> bool {
         self.data_type.ends_with("text")
             || self.data_type.ends_with("blob")
@@ -110,12 +111,12 @@ impl InformationColumn {
         self.text_collation()?.split('_').next()
     }
 
-    /// The same, if different texts in it can be one text in Unicode.
+    /// The column's character set, if converting it to Unicode can make different strings equal.
     fn lossy_charset(&self) -> Option<&str> {
         self.charset().filter(|charset| !is_unicode(charset))
     }
 
-    /// What this side compares with the `other` column: equal bytes mean equal values.
+    /// The expression that this side compares with the `other` column. Equal bytes mean equal values.
     fn value(&self, other: &InformationColumn, side: Which) -> String {
         let has_same_charset = self.charset() == other.charset();
         let types = TypePair { side, own: &self.column_type, other: &other.column_type, has_same_charset };
@@ -154,7 +155,7 @@ impl InformationColumn {
         let Some(mask) = self.mask else { return self.plain() };
         let name = format!("t.{}", quote(&self.name));
         mask.sql(&match self.kind() {
-            // Zeros that are only shown are not hashed.
+            // The padding of ZEROFILL is not hashed.
             ValueKind::Number => format!("CAST({name}+0 AS CHAR)"),
             _ => name,
         })
@@ -167,7 +168,7 @@ impl InformationColumn {
             ValueKind::Float => format!("CAST({name} AS DOUBLE)"),
             ValueKind::Numbered if self.data_type == "bit" => format!("({name}+0)"),
             ValueKind::Number if self.data_type.ends_with("int") => format!("({name}+0)"),
-            // Labels: their numbers may differ.
+            // ENUM and SET are compared by label, because their numbers may differ.
             ValueKind::Numbered | ValueKind::Number | ValueKind::Quoted => format!("CAST({name} AS CHAR)"),
             ValueKind::Text => format!("CONVERT({name} USING utf8mb4)"),
             ValueKind::Bytes => format!("CAST({name} AS BINARY)"),
@@ -209,7 +210,7 @@ impl InformationColumn {
         }
     }
 
-    /// What rows are sorted and bounded by.
+    /// The expression by which rows are sorted and compared with range bounds.
     pub(super) fn sorted(&self) -> String {
         let name = format!("t.{}", quote(&self.name));
         if self.is_misordered { format!("CONCAT({name})") } else { name }
@@ -226,7 +227,8 @@ impl InformationColumn {
         }
     }
 
-    /// The same for a list of values, whose texts the server would convert to one character set.
+    /// Like [`Self::literal`], for a list of values, whose strings the server would convert to one character
+    /// set.
     pub(super) fn listed_literal(&self, text: &str) -> String {
         match self.lossy_charset() {
             Some(charset) => format!("CAST(CONVERT({} USING {charset}) AS BINARY)", self.literal(text)),
@@ -242,7 +244,8 @@ impl InformationColumn {
         String::from_utf8_lossy(&from_hex(text).unwrap_or_default()).into_owned()
     }
 
-    /// The reverse of that. None: it is no value of the column, and must not become SQL.
+    /// The inverse of [`Self::shown`]. Returns `None` if the text is not a value of the column, and so must
+    /// not be used in SQL.
     pub(super) fn typed(&self, shown: &str) -> Option<String> {
         let is_value = match self.kind() {
             ValueKind::Text if stored_form(shown).is_some_and(|(of, _)| Some(of) == self.lossy_charset()) => {
@@ -265,9 +268,9 @@ pub(super) struct ComparedColumn {
     pub name: String,
     /// The expressions of [`Plan::row_hash`], left and right.
     value: [String; 2],
-    /// The same for people.
+    /// The expressions that display the value, left and right.
     shown: [String; 2],
-    /// They give hashes, which all have one length.
+    /// The expressions in `value` give fixed-length hashes.
     is_hashed: bool,
     /// It holds JSON documents, which a side may store as text: see [`super::documents`].
     pub is_document: bool,
@@ -288,9 +291,9 @@ pub(super) fn json_hash(document: &str) -> String {
 /// How a table is compared. Expressions take the table as `t`.
 #[derive(Debug)]
 pub(super) struct Plan {
-    /// Its names, left and right.
+    /// The table's names, left and right.
     tables: [TableName; 2],
-    /// Which rows of the left side the right one has.
+    /// The condition for the left side's rows that are replicated to the right.
     condition: Option<String>,
     pub columns: Vec<ComparedColumn>,
     /// The primary key's columns, left and right, in key order.
@@ -451,7 +454,7 @@ impl Plan {
     }
 }
 
-/// Columns that only one side has: what is in them is not on the other.
+/// Describes the columns that only one side has.
 pub(super) fn shape_differences(
     (left, on_left): (&str, &InformationTable),
     (right, on_right): (&str, &InformationTable),

@@ -11,7 +11,8 @@ use serde::Deserialize;
 use super::{CheckedSites, PlanQuestion};
 use crate::verify::session::{Elsewhere, ReadStatement, SideServer, TextRows};
 
-/// The instance, the query, and who waits for its rows. Each session of a preview has at most one on its way.
+/// The instance, the query, and the channel for its rows. Each session of a preview has at most one query in
+/// flight.
 type Query = (String, ReadStatement, oneshot::Sender<Result<TextRows, String>>);
 
 pub(super) struct QueryRelay(mpsc::UnboundedSender<Query>);

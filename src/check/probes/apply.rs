@@ -1,9 +1,9 @@
-//! What stands in the way of writing to a target.
+//! Probes for the server settings that prevent or endanger writing to a target.
 
 use super::{PERSIST, Subject};
 use crate::check::finding::Finding;
 
-/// Least `max_allowed_packet` of a target in bytes: a batch must be worth its commit.
+/// The minimum `max_allowed_packet` of a target, in bytes. Smaller batches would be inefficient.
 const PACKET_BYTES_MIN: u64 = 4 << 20;
 
 pub(super) fn read_only(subject: &Subject<'_>) -> Vec<Finding> {
@@ -18,7 +18,7 @@ pub(super) fn read_only(subject: &Subject<'_>) -> Vec<Finding> {
     vec![Finding::error("read-only", &facts.instance, what, fix)]
 }
 
-/// Settings under which a replayed row does not do what it says.
+/// Finds the replica settings that change the effect of row events.
 pub(super) fn unfaithful_replay(subject: &Subject<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let mut findings = Vec::new();

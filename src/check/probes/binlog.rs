@@ -1,11 +1,11 @@
-//! What the binlog holds.
+//! Probes for the binlog's settings: its format, row images, metadata, filters, GTIDs and retention.
 
 use weft_core::tables::WEFT_SCHEMA;
 
 use super::{PERSIST, Subject, managed};
 use crate::check::finding::Finding;
 
-/// A source is read by its binlog; a target's own binlog tells where a lock stood.
+/// A target needs a binlog too, because the applier reads its position while rows are locked.
 pub(super) fn off_or_not_rows(subject: &Subject<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     if !subject.is_source && !subject.is_target {
@@ -16,7 +16,7 @@ pub(super) fn off_or_not_rows(subject: &Subject<'_>) -> Vec<Finding> {
         return vec![Finding::error("binlog-off", &facts.instance, "binary logging is disabled", fix)];
     }
     let format = facts.variable("binlog_format");
-    // Empty: a server that knows no other.
+    // The variable is empty on a server that supports only the row format.
     if format.is_empty() || format.eq_ignore_ascii_case("ROW") {
         return Vec::new();
     }
@@ -40,7 +40,7 @@ pub(super) fn row_image_not_full(subject: &Subject<'_>) -> Vec<Finding> {
     vec![Finding::error("row-image", &facts.instance, what, fix)]
 }
 
-/// What comes by native replication goes on only if the server logs it again.
+/// Changes that arrive by native replication are captured only if the server logs them again.
 pub(super) fn native_changes_not_logged(subject: &Subject<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let replica = facts.native_sources.as_ref().is_some_and(|sources| !sources.is_empty());

@@ -1,4 +1,5 @@
-//! What capture would never see.
+//! Probes for setups in which capture would read nothing: an unreadable kind of binlog, or table patterns
+//! that match no table.
 
 use weft_core::binlog::resume::split_log_name;
 use weft_core::tables::TableFilter;
@@ -8,7 +9,7 @@ use crate::check::finding::Finding;
 use crate::config::Channel;
 use weft_mysql::binlog_store;
 
-/// From MariaDB 12.3 on the binlog can be something else than files.
+/// MariaDB 12.3 and later can store the binlog in a storage engine instead of files.
 pub(super) fn binlog_in_engine(subject: &Subject<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let found = binlog_store::objection(facts.variable("binlog_storage_engine"));
@@ -18,7 +19,8 @@ pub(super) fn binlog_in_engine(subject: &Subject<'_>) -> Vec<Finding> {
         .collect()
 }
 
-/// A mere target is only asked for its position, for which any number at the end of the name does.
+/// An instance that is only a target just reports its position, so any numeric suffix of the file name is
+/// enough.
 pub(super) fn binlog_in_one_file(subject: &Subject<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let file = facts
@@ -31,10 +33,10 @@ pub(super) fn binlog_in_one_file(subject: &Subject<'_>) -> Vec<Finding> {
     )
 }
 
-/// A pattern that is misspelt chooses nothing, and nothing else shows it.
+/// A misspelled pattern matches nothing, and would otherwise go unnoticed.
 pub(super) fn patterns_without_tables(subject: &Subject<'_>) -> Vec<Finding> {
     let facts = subject.facts;
-    // A copy is to make the tables of the second instance.
+    // With `start = "copy"`, the second instance's tables are yet to be created.
     let sources = |channel: &Channel| if channel.copies { 1 } else { 2 };
     let reads_here = |channel: &&&Channel| {
         channel.directions.iter().take(sources(channel)).any(|one| one.from == facts.instance)
@@ -42,7 +44,7 @@ pub(super) fn patterns_without_tables(subject: &Subject<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for channel in subject.channels.iter().filter(reads_here) {
         let tables = channel.tables_at(&facts.instance);
-        // Tables that the account may not read are not to be seen; another finding asks for the right.
+        // The account cannot see tables that it may not read. Another finding reports the missing privilege.
         let is_seen = |glob: &&String| {
             let schema = glob.split_once('.').map_or(glob.as_str(), |(schema, _)| schema);
             !glob.starts_with('!') && facts.grants.somewhere_in("SELECT", schema)

@@ -1,4 +1,5 @@
-//! Foreign keys with `CASCADE` or `SET NULL` on servers that do not log the rows which they change.
+//! Probes for foreign keys with `CASCADE` or `SET NULL`, on servers that do not log the rows which those
+//! change.
 
 use weft_core::cascade::{CascadeKey, KeyMismatch, mismatches};
 use weft_core::catalog::is_same_column;
@@ -116,7 +117,7 @@ fn of_table(
     let Some(at_target) = at_target.filter(|_| obstacles.is_empty()) else { return obstacles };
     let wanted: Vec<CascadeKey> =
         table.cascade_keys.iter().map(|key| transforms.key_at_target(key)).collect();
-    // No removal arrives for a parent that the channel does not bring.
+    // No delete is replicated for a parent table that is outside the channel.
     let brought = link.to.name_case().filter(link.channel.tables_at(target));
     let acting: Vec<CascadeKey> =
         at_target.cascade_keys.iter().filter(|key| brought.chooses(&key.parent)).cloned().collect();

@@ -1,4 +1,5 @@
-//! The tables of feeds. None of this keeps a node from starting: a feed stops, or says what it lacks.
+//! Probes for the tables of feeds. These findings never keep a node from starting, because the feed itself
+//! stops or reports the problem.
 
 use weft_core::tables::{TableFilter, quote};
 
@@ -49,7 +50,7 @@ fn of_feed(subject: &Subject<'_>, feed: &Feed) -> Vec<Finding> {
         findings.extend(cascades::of_feed(facts, feed, table));
     }
     for transform in &feed.transforms.list {
-        // Its table would go out as it is, with all that was to be masked.
+        // With a misspelled table name, the real table would be published without its masks.
         let missing = || vec![missing_table(transform)];
         let misfits = facts.table(&transform.table).map_or_else(missing, |table| at_source(transform, table));
         let fix = "correct the transform, or alter the table";

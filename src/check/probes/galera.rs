@@ -1,4 +1,5 @@
-//! The nodes of a Galera cluster. Any of them can take writes, and can become the one that Weft reads.
+//! Probes for the nodes of a Galera cluster. Any node can accept writes, and can become the one that Weft
+//! reads.
 
 use weft_core::flavour::Flavour;
 
@@ -117,7 +118,8 @@ fn node_settings(subject: &Subject<'_>) -> Vec<Finding> {
     findings
 }
 
-/// Two ways, a cascade relies on locks on parent and child rows, and those hold on one node only.
+/// In a two-way channel, a cascade relies on locks on parent and child rows, and those apply on one node
+/// only.
 fn cascades(subject: &Subject<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let mut findings = Vec::new();

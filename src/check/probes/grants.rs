@@ -116,7 +116,8 @@ fn upgrading(facts: &InstanceFacts, grants: &Grants) -> Option<Finding> {
     Some(Finding::warning("grant-upgrade", &facts.instance, what, fix))
 }
 
-/// Tables that the user may not read are not among the facts: a schema named in a filter shows them.
+/// Checks the privileges on tables. Tables that the account may not read are absent from the facts, so the
+/// schemas that filters name are checked too.
 fn tables(subject: &Subject<'_>, grants: &Grants, writes: bool) -> Vec<Finding> {
     let facts = subject.facts;
     let wanted = if writes { &SQL[..] } else { &SQL[..1] };
@@ -170,7 +171,7 @@ fn locking(facts: &InstanceFacts, grants: &Grants) -> Vec<Finding> {
     found.collect()
 }
 
-/// Where statements are replicated. Tables that are yet to be made are covered only by a grant on their schema.
+/// Checks the privileges for replicated DDL. Only a grant on the schema covers tables that do not exist yet.
 fn altering(subject: &Subject<'_>, grants: &Grants) -> Vec<Finding> {
     let facts = subject.facts;
     let runs_here = |channel: &&&crate::config::Channel| {
@@ -192,7 +193,8 @@ fn altering(subject: &Subject<'_>, grants: &Grants) -> Vec<Finding> {
     found.collect()
 }
 
-/// Batches that heed no versions ask for the triggers of pt-online-schema-change, and MySQL hides them from others.
+/// Without a conflict rule, the applier looks for the triggers of pt-online-schema-change. MySQL shows them
+/// only with the TRIGGER privilege.
 fn seeing_triggers(subject: &Subject<'_>, grants: &Grants) -> Vec<Finding> {
     let facts = subject.facts;
     let asks_here = |channel: &&&crate::config::Channel| {

@@ -1,4 +1,5 @@
-//! What shows only with both ends of a channel.
+//! Probes that compare the two ends of a direction: their clocks, packet limits, collations and table
+//! definitions, and native replication between them.
 
 use weft_core::catalog::is_same_column;
 use weft_core::ddl::DdlPolicy;
@@ -11,7 +12,7 @@ use crate::check::facts::{ColumnFacts, InstanceFacts, TableFacts};
 use crate::check::finding::Finding;
 use crate::words::counted;
 
-/// Clocks further apart than this are told, in microseconds. MariaDB's event times are whole seconds.
+/// A greater clock difference is reported, in microseconds. MariaDB's event times are whole seconds.
 const CLOCKS_APART_US: i64 = 1_000_000;
 /// Differing tables that are named one by one; the rest is counted.
 const NAMED_MAX: usize = 20;
@@ -119,8 +120,8 @@ pub(super) fn schemas_that_differ(link: &CheckedDirection<'_>) -> Vec<Finding> {
     differing.take(NAMED_MAX).collect()
 }
 
-/// Tables that are not at the target, or look different there: the latter go by SQL. Both wait once a row comes that does
-/// not fit.
+/// Finds tables that are missing at the target, or are defined differently there and so are written as SQL.
+/// In both cases, replication waits at the first row that does not fit.
 pub(super) fn tables_that_differ(link: &CheckedDirection<'_>) -> Vec<Finding> {
     let tables = link.channel.tables_at(&link.from.instance);
     let chosen = link.from.chosen(&tables);
@@ -185,7 +186,7 @@ fn differing(
         return Some(Finding::error("key-differs", instance, what, fix).of_channel(&link.channel.name));
     }
     if link.from.dialect().flavour() != link.to.dialect().flavour() {
-        // Rows go by SQL whatever the tables look like; what counts is that values meet by name.
+        // Between flavours, rows are always applied as SQL, so only the column names must match.
         return same_names(there, table).err().map(|column| {
             let what = format!(
                 "the definition of table {name} differs between {} and {instance} ({column})",

@@ -1,4 +1,5 @@
-//! Managed database services, and SQL proxies.
+//! Probes that recognize managed database services and SQL proxies, and check the services' own binlog
+//! retention.
 
 use super::Subject;
 use crate::check::facts::InstanceFacts;

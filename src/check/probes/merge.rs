@@ -1,4 +1,4 @@
-//! Tables of channels with `conflict = "merge"`.
+//! Probes for the summed columns and the triggers of channels with `conflict = "merge"`.
 
 use weft_core::catalog::is_same_column;
 use weft_core::sink::merge::{Sums, is_exact_number};
@@ -9,8 +9,8 @@ use crate::check::facts::{ColumnFacts, TableFacts};
 use crate::check::finding::Finding;
 use crate::config::Channel;
 
-/// The channels that merge, with their sums and their tables here. Those of one group have the same: the first stands for
-/// them.
+/// Returns the merging channels, with their sums and their tables at this instance. Of channels with the same
+/// tables, only the first is returned.
 fn merging<'a>(subject: &'a Subject<'_>) -> Vec<(&'a Channel, &'a [String], Vec<&'a TableFacts>)> {
     let mut all: Vec<(&Channel, &[String], Vec<&TableFacts>)> = Vec::new();
     for &channel in &subject.channels {
@@ -50,7 +50,7 @@ pub(super) fn sums(subject: &Subject<'_>) -> Vec<Finding> {
     findings
 }
 
-/// Code, cause and fix.
+/// Returns the code, cause and fix if the column cannot be summed.
 fn unfit(table: &TableFacts, column: &ColumnFacts) -> Option<(&'static str, String, String)> {
     let modify = |how: &str| {
         format!(
@@ -87,7 +87,7 @@ fn unfit(table: &TableFacts, column: &ColumnFacts) -> Option<(&'static str, Stri
     }
 }
 
-/// Merged rows are written by statements.
+/// Merged rows are written as SQL statements, which fire triggers.
 pub(super) fn triggers(subject: &Subject<'_>) -> Vec<Finding> {
     let instance = &subject.facts.instance;
     let decided_here =

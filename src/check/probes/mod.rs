@@ -1,4 +1,5 @@
-//! The probes: each looks at facts and says what is wrong with them. Pure.
+//! The probes of `weft check`. Each is a pure function that takes the facts of an instance, or of both ends
+//! of a direction, and returns findings.
 
 mod apply;
 mod binlog;
@@ -34,7 +35,7 @@ const PERSIST: &str = "make the same change in the server's option file";
 /// The alternative to fixing a table.
 const EXCLUDE: &str = "exclude the table from the channel with a pattern that starts with \"!\"";
 
-/// An instance and what the deployment wants of it.
+/// An instance's facts, and its roles in the deployment.
 #[derive(Debug, Clone)]
 pub struct Subject<'a> {
     pub facts: &'a InstanceFacts,
@@ -54,7 +55,7 @@ pub struct CheckedDirection<'a> {
     pub channel: &'a Channel,
     pub from: &'a InstanceFacts,
     pub to: &'a InstanceFacts,
-    /// The channel's first direction.
+    /// This is the channel's first direction.
     pub first: bool,
     /// Instances from which channels lead to the source, directly or not.
     pub upstream: Vec<&'a InstanceFacts>,
@@ -118,7 +119,7 @@ const LINK_PROBES: [DirectionProbe; 12] = [
     two_ways::own_histories,
 ];
 
-/// What the facts of one instance show. A server that is not supported is not looked at further.
+/// Runs all probes of one instance. An unsupported server gets only that finding.
 pub fn instance(subject: &Subject<'_>) -> Vec<Finding> {
     let unsupported = server::unsupported(subject);
     if !unsupported.is_empty() {
@@ -127,12 +128,12 @@ pub fn instance(subject: &Subject<'_>) -> Vec<Finding> {
     PROBES.iter().flat_map(|probe| probe(subject)).collect()
 }
 
-/// What the facts of a server show that may take the place of its instance's primary.
+/// Checks a standby server, which may be promoted to the instance's primary.
 pub fn standby(facts: &InstanceFacts) -> Vec<Finding> {
     server::standby(facts)
 }
 
-/// What the facts of another node of the instance's Galera cluster show. `earlier` are the nodes that were checked before it.
+/// Checks another node of the instance's Galera cluster. `earlier` are the nodes that were checked before it.
 pub fn cluster_peer(subject: &Subject<'_>, earlier: &[&InstanceFacts]) -> Vec<Finding> {
     let of_binlog: [Probe; 4] =
         [binlog::off_or_not_rows, binlog::row_image_not_full, binlog::metadata_not_full, binlog::filters];
@@ -149,12 +150,12 @@ pub fn cluster_peer(subject: &Subject<'_>, earlier: &[&InstanceFacts]) -> Vec<Fi
         .collect()
 }
 
-/// What shows only with both ends of a direction.
+/// Runs all probes that need both ends of a direction.
 pub fn link(link: &CheckedDirection<'_>) -> Vec<Finding> {
     LINK_PROBES.iter().flat_map(|probe| probe(link)).collect()
 }
 
-/// Instances whose servers have one `server_id`; by full name.
+/// Finds instances whose servers have the same `server_id`. `facts` is keyed by full name.
 pub fn equal_server_ids(facts: &BTreeMap<String, InstanceFacts>) -> Vec<Finding> {
     server::equal_ids(facts)
 }

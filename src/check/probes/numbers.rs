@@ -1,5 +1,5 @@
-//! AUTO_INCREMENT at instances that all insert into one table. Two that hand out the same numbers make a conflict of
-//! every insert: of two customers' orders one is lost.
+//! Checks that instances which insert into the same table generate different AUTO_INCREMENT values. Otherwise
+//! their new rows conflict, and one of each pair is lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use crate::check::finding::Finding;
 use crate::config::{Channel, Deployment};
 use crate::words::counted;
 
-/// Which numbers a server gives out.
+/// A server's `auto_increment_increment` and `auto_increment_offset`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Numbering {
     step: u64,
@@ -28,8 +28,9 @@ impl Numbering {
         Numbering { step: number("auto_increment_increment"), offset: number("auto_increment_offset") }
     }
 
-    /// Of each server that takes the instance's writes. Galera's own choice changes with every node that joins or leaves, so
-    /// it can be any number.
+    /// Returns the settings of each server that accepts the instance's writes. With
+    /// `wsrep_auto_increment_control`, they change whenever a node joins or leaves, so any value can be
+    /// generated.
     fn all_of(facts: &InstanceFacts) -> impl Iterator<Item = Numbering> {
         let by_node = move |variables: &BTreeMap<String, String>| {
             let is_controlled =
@@ -95,7 +96,8 @@ fn collision(
     Some(Finding::error("auto-increment", one, what, fix).of_channel(channels.into_iter().find(has_it)?))
 }
 
-/// Tables with such a column, by the two-way channels that have them. A new site may not have them yet.
+/// Returns the tables with an AUTO_INCREMENT column, grouped by the two-way channels that include them. A new
+/// site may not have them yet.
 fn counting<'a>(
     deployment: &'a Deployment,
     facts: &'a BTreeMap<String, InstanceFacts>,
@@ -113,7 +115,8 @@ fn counting<'a>(
     tables
 }
 
-/// Two instances with the same numbers, whose rows come together by these channels, also by way of a third.
+/// Finds two instances that can generate the same values, and that these channels connect directly or
+/// indirectly.
 fn meeting<'a>(channels: &[&'a Channel], facts: &BTreeMap<String, InstanceFacts>) -> Option<[&'a str; 2]> {
     channels.iter().flat_map(|channel| channel.instances()).find_map(|one| {
         let own = Vec::from_iter(Numbering::all_of(facts.get(one)?));
@@ -137,7 +140,8 @@ fn joined<'a>(instance: &'a str, channels: &[&'a Channel]) -> BTreeSet<&'a str> 
     all
 }
 
-/// Those that must change, and to what. Offsets stay where they can, and so does a step that leaves room.
+/// Returns the instances that must change, and their new settings. Existing offsets are kept where possible,
+/// and so is an increment that is large enough.
 fn interleave<'a>(
     instances: &BTreeSet<&'a str>,
     facts: &BTreeMap<String, InstanceFacts>,
@@ -145,7 +149,7 @@ fn interleave<'a>(
     let mut now =
         Vec::from_iter(instances.iter().filter_map(|name| Some((*name, Numbering::of(facts.get(*name)?)))));
     let step = now.iter().map(|(_, has)| has.step).fold(instances.len() as u64, u64::max);
-    // A server that was never given a step has the least right to its offset.
+    // Servers with the default increment are the last to keep their offsets.
     now.sort_by_key(|(_, has)| has.step == 1);
     let mut free = BTreeSet::from_iter(1..=step);
     let kept = Vec::from_iter(now.iter().map(|(_, has)| free.take(&has.offset)));

@@ -1,4 +1,5 @@
-//! What `stored_objects = true` needs of an instance, and what it leaves out.
+//! Probes for the privileges and settings that `stored_objects = true` needs, and for the objects that it
+//! would not replicate.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! A target whose account may not apply row events. Rows are then applied as SQL statements, which is only slower, unless a
-//! trigger fires for them.
+//! Probes for a target whose account may not apply row events. Rows are then applied as SQL statements, which
+//! is merely slower unless they fire a trigger.
 
 use weft_core::flavour::Flavour;
 use weft_mysql::grants::Grants;

@@ -1,4 +1,4 @@
-//! Rows that are there before a channel, and that it would not bring.
+//! Warns about existing rows at the source that a channel would not copy to its target.
 
 use weft_core::tables::TableName;
 
@@ -9,8 +9,8 @@ use crate::words::counted;
 /// Tables that are named; the rest is counted.
 const NAMED_MAX: usize = 3;
 
-/// Tables with rows at the source and none at the target, where nothing is to fill them. Whether two filled ones are
-/// equal takes `weft verify`.
+/// Finds tables that have rows at the source and none at the target, if no copy is configured. Comparing two
+/// nonempty tables is left to `weft verify`.
 pub(super) fn left_behind(link: &CheckedDirection<'_>) -> Vec<Finding> {
     let CheckedDirection { channel, from, to, .. } = link;
     let is_told_where = channel.instances().any(|instance| channel.start_at(instance).is_some());

@@ -1,4 +1,4 @@
-//! Which server it is, and settings that weaken what Weft can promise.
+//! Probes for the server itself: its version, durability settings, server id, and fitness as a standby.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ const MARIADB_MIN: (u16, u16) = (10, 5);
 /// Oldest MySQL that is supported.
 const MYSQL_MIN: (u16, u16) = (8, 0);
 
-/// Flavour and version.
+/// Reports a flavour or version that is not supported.
 pub(super) fn unsupported(subject: &Subject<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let dialect = facts.dialect();
@@ -44,7 +44,7 @@ pub(super) fn settings_to_know(subject: &Subject<'_>) -> Vec<Finding> {
         let fix = format!("SET GLOBAL sync_binlog = 1, GLOBAL innodb_flush_log_at_trx_commit = 1; {PERSIST}");
         findings.push(Finding::warning("durability", &facts.instance, what, fix));
     }
-    // MySQL keeps the time of the commit besides, which nobody can set.
+    // MySQL also logs the commit time, which no user can set.
     if subject.is_source && facts.variable("secure_timestamp").eq_ignore_ascii_case("NO") {
         let what = "any user can change the recorded time of a write with SET timestamp, and Weft uses that time \
              to resolve conflicts";
@@ -54,8 +54,8 @@ pub(super) fn settings_to_know(subject: &Subject<'_>) -> Vec<Finding> {
     findings
 }
 
-/// A server that may take the primary's place: what it replicates must be in its own binlog, or Weft
-/// finds no place there to go on from.
+/// Checks a server that may be promoted. It must log the changes that it replicates, or Weft cannot resume
+/// from its binlog.
 pub(super) fn standby(facts: &InstanceFacts) -> Vec<Finding> {
     let place = facts.address();
     let mut findings = Vec::new();

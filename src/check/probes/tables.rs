@@ -1,4 +1,5 @@
-//! The replicated tables of one instance.
+//! Probes for the replicated tables of one instance: their keys, engines, triggers and foreign keys, and the
+//! table cache.
 
 use weft_core::delivery::Consistency;
 use weft_core::filter::decide::ConflictRule;
@@ -20,19 +21,20 @@ fn chosen<'a>(subject: &'a Subject<'_>) -> impl Iterator<Item = (&'a Channel, &'
     })
 }
 
-/// Those whose rows the channel reads here.
+/// The tables whose rows a channel reads from this instance.
 fn sent<'a>(subject: &'a Subject<'_>) -> impl Iterator<Item = (&'a Channel, &'a TableFacts)> {
     let reads_here =
         |channel: &Channel| channel.directions.iter().any(|one| one.from == subject.facts.instance);
     chosen(subject).filter(move |(channel, _)| reads_here(channel))
 }
 
-/// A batch writes to many tables in turn. Those that a session finds no room for are opened anew in each batch, which
-/// costs the server more than their rows.
+/// Checks that the table cache holds all of a channel's tables. Otherwise each batch reopens some, which
+/// costs more than writing their rows.
 pub(super) fn more_than_stay_open(subject: &Subject<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let Some(room) = facts.number("table_open_cache") else { return Vec::new() };
-    // MySQL divides the room among its instances, and a session has that of one; MariaDB means each instance's.
+    // MySQL divides `table_open_cache` among its cache instances, and a session uses one. On MariaDB the
+    // setting is per instance.
     let instances = match facts.dialect().flavour() {
         Flavour::MySql => facts.number("table_open_cache_instances").unwrap_or(1).max(1),
         Flavour::MariaDb => 1,
@@ -144,7 +146,8 @@ fn keyless(instance: &str, channel: &Channel, table: &TableFacts) -> Finding {
     Finding::warning("no-primary-key", instance, what, fix).of_channel(&channel.name)
 }
 
-/// What the globs of a channel take in, and it cannot have.
+/// Finds what a channel's patterns match but Weft cannot replicate: tables versioned by transaction id, and
+/// sequences.
 pub(super) fn left_out(subject: &Subject<'_>) -> Vec<Finding> {
     let (facts, instance) = (subject.facts, &subject.facts.instance);
     let by_transaction = chosen(subject).filter(|(_, table)| table.versioned_by_transaction);
@@ -180,7 +183,7 @@ pub(super) fn left_out(subject: &Subject<'_>) -> Vec<Finding> {
     by_transaction.chain(sequences).collect()
 }
 
-/// The column by which a channel decides conflicts: there, and of a type with an order of its own.
+/// Checks that the column by which a channel decides conflicts exists, and has an ordered type.
 pub(super) fn deciding_columns(subject: &Subject<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (channel, table) in chosen(subject) {
@@ -190,7 +193,8 @@ pub(super) fn deciding_columns(subject: &Subject<'_>) -> Vec<Finding> {
         let place = table.name.quoted();
         let column = table.columns.iter().find(|column| column.name == *name);
         let (code, what, fix) = match column {
-            // In two steps: in one, each site would give the rows that are there its own time.
+            // The fix has two steps, because with one, each site would give the existing rows its own current
+            // time.
             None => (
                 "no-deciding-column",
                 format!(
@@ -254,7 +258,7 @@ pub(super) fn triggers(subject: &Subject<'_>) -> Vec<Finding> {
             table.triggers.join(", ")
         );
         let mut fix = "make sure that the channel includes the tables that the triggers write to".to_owned();
-        // Two ways, the application writes at this instance too, and needs its triggers there.
+        // In a two-way channel, the application writes at this instance too, and needs its triggers there.
         if !channel.is_two_way() {
             fix += &format!(", or drop the triggers at {}", subject.facts.instance);
         }

@@ -1,4 +1,4 @@
-//! Each probe against facts made up for it.
+//! Tests each probe with handwritten facts.
 
 mod accounts;
 mod cascades;
@@ -27,7 +27,7 @@ fn deployment() -> Deployment {
     Deployment::parse(Path::new("weft.toml"), CONFIG).expect("the contract's file")
 }
 
-/// Facts with nothing to find fault with.
+/// Facts that cause no findings.
 fn good(instance: &str, server_id: u32) -> InstanceFacts {
     let settings = [
         ("log_bin", "ON"),
@@ -146,7 +146,7 @@ fn good_servers_have_no_findings() {
     assert_eq!(equal_server_ids(&BTreeMap::from(facts)), []);
 }
 
-/// Each channel was held against each table of each channel: it took hours.
+/// Every channel used to be compared with every table of every channel, which took hours.
 #[test]
 fn thousands_of_channels_with_their_tables_are_probed_within_seconds() {
     let (head, _) = CONFIG.split_once("[channels.orders]").expect("it is the last section");

@@ -1,5 +1,7 @@
-//! Transforms against the tables that they speak of. Whether a column can be compared with what a
-//! condition says is seen when its first row comes: the binlog alone tells the column's encoding.
+//! Checks that transforms fit their tables at the source and the target.
+//!
+//! Whether a column can be compared with a condition's value is checked only when its first row arrives,
+//! because only the binlog shows the column's encoding.
 
 use weft_core::filter::transform::TableTransform;
 
@@ -7,7 +9,7 @@ use super::CheckedDirection;
 use crate::check::facts::{ColumnFacts, TableFacts};
 use crate::check::finding::Finding;
 
-/// What of a transform does not fit the source's or the target's table.
+/// Reports the parts of transforms that do not fit the source's or the target's table.
 pub(super) fn misfits(link: &CheckedDirection<'_>) -> Vec<Finding> {
     let transforms = link.transforms();
     let found = transforms.list.iter().flat_map(|transform| {

@@ -16,7 +16,8 @@ use crate::verify::report::TableReport;
 use crate::verify::{Listener, PairToCompare, VerifyError};
 use crate::words::counted;
 
-/// A statement may be on its way, so definitions that differ are read so many times, this far apart.
+/// Differing definitions are read this many times, with this pause, because a DDL statement may still be in
+/// flight.
 const READINGS: u32 = 3;
 const READ_AGAIN_AFTER: Duration = Duration::from_secs(1);
 

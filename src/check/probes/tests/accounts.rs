@@ -1,4 +1,4 @@
-//! An instance with a separate account for writing.
+//! Tests the privilege checks for an instance with a separate `apply` account.
 
 use super::*;
 

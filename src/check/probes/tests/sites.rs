@@ -1,8 +1,8 @@
-//! What is found of three sites, of which two meet only by way of the third.
+//! Tests the findings for three sites, two of which are connected only through the third.
 
 use super::*;
 
-/// bj, sh and gz in a row; `tables` go between the last two.
+/// A chain of the sites bj, sh and gz. `tables` are replicated between the last two.
 fn chain(tables: &str) -> Deployment {
     let gz = format!(
         "[sites.gz.instances.main]\nurl = 'mysql://root@127.0.0.1:3313'\n\
@@ -12,7 +12,7 @@ fn chain(tables: &str) -> Deployment {
     Deployment::parse(Path::new("weft.toml"), &format!("{CONFIG}\n{gz}")).expect("a chain")
 }
 
-/// Of sh, bj and gz.
+/// The facts of sh, bj and gz.
 fn three(change: impl Fn(usize, &mut InstanceFacts)) -> BTreeMap<String, InstanceFacts> {
     let one = |(at, name): (usize, &str)| {
         let mut facts = good(name, at as u32 + 1);

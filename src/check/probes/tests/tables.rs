@@ -1,4 +1,4 @@
-//! What is found of tables.
+//! Tests the findings about table definitions.
 
 use super::*;
 
