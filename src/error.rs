@@ -1,4 +1,4 @@
-//! How a command ends when it does not end well: one line for a person and an exit status.
+//! The error with which a command fails, and the exit status that belongs to it.
 
 use crate::config::ConfigError;
 use crate::verify::pairs::WhereError;
@@ -9,10 +9,10 @@ pub enum Failure {
     /// The command line or the configuration must be changed: exit status 2.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// The command line is not understood or asks for what is not there: exit status 2.
+    /// The command line is invalid or names something that does not exist: exit status 2.
     #[error("{0}")]
     Usage(String),
-    /// It cannot be told whether both sides are identical: exit status 3.
+    /// The comparison could not determine whether both sides are identical: exit status 3.
     #[error("{0}")]
     NotCompared(String),
     /// Anything else, in one line: exit status 1.
@@ -21,7 +21,7 @@ pub enum Failure {
 }
 
 impl Failure {
-    /// The exit status of the documented contract.
+    /// Returns the exit status, which is part of the documented interface.
     pub fn exit_status(&self) -> u8 {
         match self {
             Failure::Config(_) | Failure::Usage(_) => 2,

@@ -1,5 +1,5 @@
-//! The node program: everything that touches the world. The rooms are the real ports behind
-//! `weft_actors::ports`, and what a person meets: commands, configuration, admin HTTP.
+//! The `weft` program: its commands, its configuration, the HTTP API and the node. The node runs the actors
+//! of `weft_actors`, and connects the traits in `weft_actors::ports` to real databases, files and sockets.
 
 pub mod admin;
 pub mod alerts;

@@ -1,4 +1,5 @@
-//! Logs: human on a terminal, JSON lines for machines. What is logged can be changed while the process runs.
+//! Sets up logging to standard error, as plain text or as JSON lines. The log level can be changed while the
+//! process runs, and the last lines are kept for the console.
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
@@ -26,18 +27,20 @@ pub enum LogFormat {
     Json,
 }
 
-/// Not logged unless somebody names them. The database driver writes whole statements, with the rows in them, and
-/// repeats as a warning every error that a server answers with; those that matter are logged by whoever asked, with
-/// what they mean. So does openraft for every question to a node that is down, and what the group does is logged by
-/// its own module. RabbitMQ's client logs each lost connection, which the feed's reason says, and rustls each
-/// failed handshake, which its caller does.
+/// The libraries that are not logged unless a filter names them.
+///
+/// - The database driver logs whole statements, including their rows, and repeats every server error as a
+///   warning. Callers log the errors that matter, with their meaning.
+/// - openraft logs every request to a node that is down. The site's group logs its own events.
+/// - RabbitMQ's client logs each lost connection, which the feed's status already reports.
+/// - rustls logs each failed handshake, which its caller does too.
 const SILENT: &str = "mysql_async=off,openraft=off,lapin=off,rustls=off";
 
-/// What is logged when nothing else is said: the chatter of network and actors from warnings up, that of
-/// gossip, which mends itself, from errors up.
+/// The default filter. The network and actor libraries log only warnings and errors. Gossip recovers by
+/// itself, so it logs only errors.
 const DEFAULT_LEVELS: &str = "info,chitchat=error,actix_server=warn,actix_web=warn,ractor=warn";
 
-/// What is logged now, and how that is changed.
+/// The current filter, and the function that replaces it.
 struct Levels {
     text: Mutex<String>,
     change: Box<dyn Fn(EnvFilter) -> bool + Send + Sync>,
@@ -45,7 +48,7 @@ struct Levels {
 
 static LEVELS: OnceLock<Levels> = OnceLock::new();
 
-/// Why the levels stay as they are.
+/// Why the log level cannot be changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LevelsError {
     #[error("{0}; use a level such as info or debug, or a filter such as info,weft::peer=debug")]
@@ -54,15 +57,15 @@ pub enum LevelsError {
     OtherLog,
 }
 
-/// The level or filter that holds now; None: the log is not this module's.
+/// Returns the current level or filter, or `None` if this module did not set up the log.
 pub fn levels() -> Option<String> {
     LEVELS.get().map(|levels| levels.text.lock().unwrap_or_else(PoisonError::into_inner).clone())
 }
 
-/// Has the process log by this level or filter from now on.
+/// Changes the level or filter of the running process.
 ///
 /// # Errors
-/// It cannot be read; then nothing changes.
+/// The filter cannot be parsed. Nothing changes then.
 pub fn set_levels(text: &str) -> Result<(), LevelsError> {
     let filter = read_levels(text)?;
     let levels = LEVELS.get().ok_or(LevelsError::OtherLog)?;
@@ -78,13 +81,14 @@ fn read_levels(text: &str) -> Result<EnvFilter, LevelsError> {
     if text.trim().is_empty() {
         return Err(LevelsError::Unreadable("no level is given".to_owned()));
     }
-    // A word alone is taken for a part of the program, and nothing else is logged: mostly it is a slip.
+    // The parser would take an unknown word for a module name, and log nothing else. Such a word is usually a
+    // typo.
     let is_word = |part: &&str| part.chars().all(|c| c.is_alphanumeric() || c == '_');
     let mut words = text.split(',').map(str::trim).filter(is_word);
     if let Some(word) = words.find(|word| word.parse::<LevelFilter>().is_err()) {
         return Err(LevelsError::Unreadable(format!("{text}: {word:?} is not a log level")));
     }
-    // Of two that name the same part the last one holds.
+    // If two directives name the same module, the last one applies.
     EnvFilter::try_new(format!("{SILENT},{text}"))
         .map_err(|error| LevelsError::Unreadable(format!("{text}: {error}")))
 }
@@ -94,11 +98,11 @@ fn reloading<S: 'static>(text: &str, handle: Handle<EnvFilter, S>) {
     let _ = LEVELS.set(Levels { text: Mutex::new(text.to_owned()), change });
 }
 
-/// Installs the log. `levels` is a level (`debug`) or a filter (`info,weft::peer=debug`); logs go to
-/// standard error, so that a command's output stays clean.
+/// Installs the log. `levels` is a level (`debug`) or a filter (`info,weft::peer=debug`). Logs go to standard
+/// error, so that a command's output stays clean.
 ///
 /// # Errors
-/// Levels that cannot be read.
+/// The filter cannot be parsed.
 pub fn install(levels: Option<&str>, format: LogFormat) -> Result<(), Failure> {
     let levels = levels.filter(|text| !text.is_empty()).unwrap_or(DEFAULT_LEVELS);
     let filter = read_levels(levels).map_err(|error| Failure::Usage(format!("--log {error}")))?;
@@ -120,7 +124,7 @@ pub fn install(levels: Option<&str>, format: LogFormat) -> Result<(), Failure> {
     installed.map_err(|error| Failure::Failed(format!("cannot set up logging: {error}")))
 }
 
-/// So many lines are kept for the console, each up to so many characters.
+/// The number of lines that are kept for the console. Each is truncated to [`KEPT_CHARS`] characters.
 const KEPT_LINES: usize = 200;
 const KEPT_CHARS: usize = 2_000;
 
@@ -131,7 +135,7 @@ pub fn last_lines() -> Vec<String> {
     KEPT.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
 }
 
-/// Standard error, of which the last lines are kept. The log writes each line at once.
+/// Writes to standard error, and remembers the last lines. The logger passes each line in a single write.
 struct KeptStderr;
 
 impl io::Write for KeptStderr {
@@ -145,7 +149,7 @@ impl io::Write for KeptStderr {
     }
 }
 
-/// Without the colours of a terminal.
+/// Remembers a line, without its terminal colour codes.
 fn keep(line: &str) {
     let mut parts = line.trim_end().split('\u{1b}');
     let first = parts.next();
@@ -159,7 +163,8 @@ fn keep(line: &str) {
     kept.push_back(line);
 }
 
-/// How values stand in a line for people: whatever they are, the line stays one. JSON escapes them by itself.
+/// Formats the fields of a plain-text line so that no value can break the line. JSON escapes its values
+/// anyway.
 fn one_line() -> impl for<'writer> FormatFields<'writer> + 'static {
     let write = |writer: &mut Writer<'_>, field: &Field, value: &dyn Debug| {
         let value = plain(&format!("{value:?}"));
@@ -217,7 +222,7 @@ mod tests {
         }
     }
 
-    /// Whoever may create a table could write lines of their own, by its name.
+    /// Otherwise, anybody who may create a table could forge log lines through its name.
     #[test]
     fn a_name_from_outside_does_not_end_a_line_of_the_log() {
         let written = WrittenLog::default();

@@ -1,4 +1,4 @@
-//! The program `weft`.
+//! The entry point of the `weft` binary. It tunes the memory allocator, and runs the command line.
 
 use std::process::ExitCode;
 

@@ -1,31 +1,33 @@
-//! What keeps the program's memory small: settings of others that know nothing of large transactions.
+//! Keeps the process's memory small. It tunes glibc's allocator and the MySQL driver's buffers, whose
+//! defaults retain much memory after large transactions.
 
 use std::env;
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 use weft_core::ledger::OWN_BLOCK_BYTES;
 
-/// Bytes that each of the MySQL driver's buffers may keep, as the driver reads it from the environment.
+/// The environment variable that limits how many bytes each of the MySQL driver's buffers retains, and its
+/// value.
 const DRIVER_BUFFER: (&str, &str) = ("MYSQL_ASYNC_BUFFER_SIZE_CAP", "65536");
 
-/// Blocks of this size and above are mapped on their own and given back at once when they are free. What a batch needs
-/// is mostly smaller: to map it anew each time costs more than to write it.
+/// Blocks of at least this size are mapped separately, and returned to the system as soon as they are freed.
+/// A batch mostly needs smaller blocks, because mapping them each time would cost more than writing them.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 const MAPPED_BYTES_MIN: libc::c_int = OWN_BLOCK_BYTES as libc::c_int;
-/// So much may stay free at the end of a heap.
+/// How many bytes may stay free at the end of a heap.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 const FREE_BYTES_MAX: libc::c_int = 4 << 20;
 
-/// Has large blocks given back when they are free.
+/// Makes the process return large blocks to the system when they are freed. It corrects three defaults:
 ///
-/// - The driver keeps 128 buffers for its packets and takes them in turn, so that each comes to hold the largest
-///   statement, up to 4 MiB: half a gigabyte after a transaction of some million rows.
-/// - glibc raises the size from which it maps blocks to the largest that it ever saw freed. From then on the parts
-///   of large transactions and the ledger's outgrown tables lie in its heaps and leave holes there.
-/// - glibc has up to eight heaps a core, each with holes of its own.
+/// - The driver rotates through 128 packet buffers, so each one grows to the largest statement, up to 4 MiB.
+///   That is half a gigabyte after a transaction of a few million rows.
+/// - glibc raises its mmap threshold to the largest block that was ever freed. The parts of large
+///   transactions and the ledger's outgrown tables then fragment its heaps.
+/// - glibc uses up to eight heaps per core, each with its own fragmentation.
 ///
 /// # Safety
-/// The process has no other thread yet: the environment is changed.
+/// The process must have no other thread yet, because this changes the environment.
 pub unsafe fn give_back_large_blocks() {
     let (name, bytes) = DRIVER_BUFFER;
     if env::var_os(name).is_none() {
@@ -38,8 +40,8 @@ pub unsafe fn give_back_large_blocks() {
         (libc::M_TRIM_THRESHOLD, FREE_BYTES_MAX),
         (libc::M_ARENA_MAX, heaps()),
     ] {
-        // SAFETY: a plain call that changes a number of the allocator. Its answer does not matter: after a refusal
-        // everything is as it was.
+        // SAFETY: the call only changes a parameter of the allocator. If it fails, nothing changes, so the
+        // result is ignored.
         unsafe { libc::mallopt(setting, number) };
     }
 }
@@ -53,14 +55,15 @@ pub fn give_back_free_pages() {
     }
 }
 
-/// What the process has in memory, without the files that it maps; None: the system does not say.
+/// Returns the process's resident memory without mapped files, or `None` if the system does not report it.
 pub fn resident_bytes() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
     Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)
 }
 
-/// One for each core, as no more threads work at a time; the main thread has one to itself, which it hardly uses.
+/// Returns the number of heaps: one per core, because no more threads run at a time, and at least two,
+/// because the main thread has its own and hardly uses it.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 fn heaps() -> libc::c_int {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);

@@ -1,4 +1,5 @@
-//! What a service manager is told: the protocol of systemd's sd_notify(3), one datagram a message.
+//! Notifies systemd when the node is ready or stopping, with the protocol of sd_notify(3). Each message is
+//! one datagram.
 
 use std::ffi::OsStr;
 use std::io;
@@ -6,10 +7,10 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
-/// Names the socket of a manager that wants to know.
+/// The environment variable in which the service manager names its socket.
 const SOCKET: &str = "NOTIFY_SOCKET";
 
-/// Tells the manager that started this process, if there is one, for example `READY=1`. Nothing depends on it.
+/// Sends a message such as `READY=1` to the service manager, if there is one. A failure is only logged.
 pub fn tell(message: &str) {
     let Some(socket) = std::env::var_os(SOCKET).filter(|socket| !socket.is_empty()) else { return };
     if let Err(error) = send(&socket, message) {
@@ -17,7 +18,7 @@ pub fn tell(message: &str) {
     }
 }
 
-/// `@` stands for the zero byte with which names outside of the file system begin.
+/// A leading `@` denotes a socket in the abstract namespace.
 fn send(socket: &OsStr, message: &str) -> io::Result<()> {
     let to = match socket.as_bytes().strip_prefix(b"@") {
         Some(name) => SocketAddr::from_abstract_name(name)?,

@@ -1,9 +1,10 @@
-//! `weft uninstall`: says where native replication can go on from, then removes Weft's schema.
+//! `weft uninstall`: prints the positions from which native replication can continue, and then drops Weft's
+//! schema.
 //!
-//! The schema is dropped without a trace in the binlog. A logged DROP would be carried out by every
-//! native replica that starts from the position just printed, and by other sites' servers, whose own
-//! schema `weft` may still be in use. The price: the instance's own native replicas keep a schema
-//! that nobody writes to; the report names the statement for them.
+//! The DROP is not written to the binlog. Otherwise it would run on every native replica that starts from the
+//! printed position, and on other sites' servers, whose own schema `weft` may still be in use. As a result,
+//! the instance's own native replicas keep an unused schema, and the report has the statement that removes
+//! it.
 
 mod report;
 
@@ -23,12 +24,12 @@ use weft_mysql::dialect::Dialect;
 use weft_mysql::identify::consistent_position;
 use weft_mysql::schema::{account, owner_lock, source_grants};
 
-/// A living node's heartbeat moves within this time; the default period is 1 s.
+/// A running node updates its heartbeat within this time. The default period is 1 s.
 const HEARTBEAT_WATCH: Duration = Duration::from_millis(2500);
-/// For each statement; a dropped table may wait for transactions that read it.
+/// The timeout of each statement. A DROP may wait for transactions that read the tables.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Why the schema is still there.
+/// Why the schema was not dropped.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UninstallError {
     #[error(transparent)]
@@ -63,9 +64,8 @@ struct MarkRow {
     body: Vec<u8>,
 }
 
-/// Checks that no node of Weft works on the instance, gives the report to `say`, and drops the
-/// schema. `say` has been called whenever the schema is gone. An instance without the schema is
-/// reported as such and left alone.
+/// Checks that no node is using the instance, passes the report to `say`, and drops the schema. The schema is
+/// never dropped before `say` was called. An instance without the schema is only reported.
 pub async fn run(endpoint: &Endpoint, say: impl FnOnce(&UninstallReport)) -> Result<(), UninstallError> {
     let mut session = UninstallSession {
         conn: connect(endpoint, SessionRole::Control).await?,
@@ -80,7 +80,7 @@ pub async fn run(endpoint: &Endpoint, say: impl FnOnce(&UninstallReport)) -> Res
         say(&session.report(false, Vec::new()).await?);
         return Ok(());
     }
-    // First, so that a missing right is known before anything is said or done.
+    // This comes first, so that a missing privilege is found before anything is printed or changed.
     session
         .run("switching the binlog off for this session", async |conn| {
             conn.query_drop("SET SESSION sql_log_bin = 0, lock_wait_timeout = 20").await
@@ -145,7 +145,8 @@ impl UninstallSession {
         Ok(())
     }
 
-    /// Looks twice: a node's clock may be far from the server's, so that one look says nothing.
+    /// Fails if a heartbeat changes between two reads. One read would prove nothing, because a node's clock
+    /// may be far from the server's.
     async fn refuse_moving_heartbeat(&mut self) -> Result<(), UninstallError> {
         let before = self.heartbeats().await?;
         tokio::time::sleep(HEARTBEAT_WATCH).await;
@@ -207,7 +208,7 @@ impl UninstallSession {
     }
 }
 
-/// No rows where the table is missing: an installation that was cut short can be removed too.
+/// Treats a missing table as empty, so that an incomplete installation can be removed too.
 fn if_there<T>(rows: Result<Vec<T>, Error>) -> Result<Vec<T>, Error> {
     const ER_NO_SUCH_TABLE: u16 = 1146;
     match rows {

@@ -1,4 +1,5 @@
-//! The stop codes behind an alert. They are looked up when a message is sent, so a changing code starts no new alert.
+//! Finds the stop codes that explain an alert. They are looked up when a message is sent, so a changing code
+//! does not start a new alert.
 
 use std::collections::BTreeSet;
 

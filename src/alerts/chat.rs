@@ -1,7 +1,7 @@
-//! What each kind of webhook wants to be sent, and how it reports a refusal.
+//! Formats an alert for each kind of webhook, and recognizes when the receiver has rejected it.
 //!
-//! DingTalk, WeCom and Feishu refuse a message with status 200 and an error code in the body. The formats are those of
-//! each service's manual for group robots, and of Slack's incoming webhooks.
+//! DingTalk, WeCom and Feishu reject a message with status 200 and an error code in the body. The formats are
+//! those of each service's manual for group robots, and of Slack's incoming webhooks.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -20,7 +20,7 @@ const QUOTE_CHARS_MAX: usize = 200;
 const KEY_CHARS_MIN: usize = 5;
 
 impl AlertFormat {
-    /// Whether the service takes at least the headline of each alert in the message.
+    /// Returns whether the service's size limit allows at least the headline of each alert in the message.
     pub fn has_room_for(self, message: &AlertMessage) -> bool {
         self.escaped(&message.headlines).len() <= self.text_bytes_max()
     }
@@ -59,7 +59,8 @@ impl AlertFormat {
         (url, body)
     }
 
-    /// Why the webhook at `url` has not taken the message, given its answer. None: it has.
+    /// Returns why the webhook at `url` rejected the message, judging by its response, or `None` if it
+    /// accepted it.
     pub fn refusal(self, url: &Url, status: StatusCode, body: &str) -> Option<String> {
         let is_chat = self != AlertFormat::Alertmanager;
         let json = serde_json::from_str::<Value>(body).ok().filter(Value::is_object);
@@ -73,7 +74,7 @@ impl AlertFormat {
                 quoted(&error, url)
             ));
         }
-        // Such as the page of a proxy.
+        // A response that is not from the chat service, such as a proxy's error page.
         let is_foreign = is_chat && json.is_none() && !matches!(body.trim(), "" | "ok");
         match (status.is_success(), is_foreign) {
             (true, false) => None,
@@ -112,7 +113,7 @@ impl AlertFormat {
         }
     }
 
-    /// The whole text, or else the headlines alone.
+    /// Returns the whole text if it fits, or else only the headlines.
     fn text(self, message: &AlertMessage) -> String {
         let whole = Some(self.escaped(&message.text)).filter(|text| text.len() <= self.text_bytes_max());
         let mut text = whole.unwrap_or_else(|| self.escaped(&message.headlines));
@@ -127,7 +128,7 @@ impl AlertFormat {
         match self {
             AlertFormat::Alertmanager | AlertFormat::Dingtalk => text.to_owned(),
             AlertFormat::Slack => text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"),
-            // They have no escapes. A space without width breaks a tag.
+            // These services have no escape syntax, but a zero-width space breaks a tag.
             AlertFormat::Wecom | AlertFormat::Feishu => text.replace('<', "<\u{200b}"),
         }
     }
@@ -139,7 +140,7 @@ fn signature(key: &str, text: &str) -> String {
     STANDARD.encode(mac.finalize().into_bytes())
 }
 
-/// A receiver's words as one short line, without the keys in its URL, which some repeat.
+/// Shortens a receiver's response to one line, and hides the keys from its URL, which some receivers echo.
 fn quoted(words: &str, url: &Url) -> String {
     let query = url
         .query()

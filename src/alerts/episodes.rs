@@ -1,9 +1,11 @@
-//! When an alert begins and ends, and which node tells whom.
+//! Decides when an alert starts firing and when it is resolved, and which node sends the notification. An
+//! episode is one period during which an alert fires.
 //!
-//! It cannot hang on what a site agrees on: a site without a majority is one of the things to be told. So every node
-//! keeps all episodes and merges the others' into its own, in any order to the same end. The nodes that live stand in
-//! a line; the first tells at once, and each further one what is still untold after its turn has come. A message may
-//! thus come twice, above all where nodes do not hear each other, and is lost only with all that knew of it.
+//! This cannot rely on a site's consensus, because the loss of a majority is itself a reason to alert.
+//! Instead, every node stores all episodes and merges the other nodes' episodes into its own, with the same
+//! result in any order. The live nodes form a queue. The first sends a notification at once, and each later
+//! one sends it if it is still unsent when that node's turn comes. A notification can therefore arrive twice,
+//! especially during a network partition. It is lost only if all nodes that knew of it are lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,19 +15,22 @@ use serde::{Deserialize, Serialize};
 use super::rules::{self, Alert, SITE_DOWN, SITES_DIFFER, WITHOUT_LEADER};
 use super::symptoms::{Health, Symptom};
 
-/// Each node in the line waits so much longer than the one before it.
+/// Each node in the queue waits this much longer than the one before it.
 const TURN: Duration = Duration::from_secs(30);
-/// What one node knows, the others know within this.
+/// The time within which one node's information reaches the others.
 const SPREAD: Duration = Duration::from_secs(5);
-/// An alert ends when nobody has found it for so long: longer than work takes to move to another node.
+/// An alert is resolved when no node has detected it for this long. That is longer than work takes to move to
+/// another node.
 const CALM: Duration = Duration::from_secs(20);
-/// A node that was started anew finds what is wrong within this.
+/// A restarted node detects an existing problem again within this time.
 const FOUND_AGAIN: Duration = Duration::from_secs(60);
-/// What a comparison found is forgotten with its node's end, which is no reason to be calm.
+/// A node loses the results of its comparisons when it exits. That must not resolve the alert, so it lasts
+/// this long.
 const DAY: Duration = Duration::from_secs(86_400);
-/// Episodes that have ended are kept for a day, but not more of them.
+/// The maximum number of resolved episodes that are kept. They are also dropped after a day.
 const ENDED_MAX: usize = 100;
-/// Of one rule a node shows so many symptoms: a thousand tables that differ need no thousand messages.
+/// The maximum number of symptoms that a node reports per rule, so that a thousand differing tables do not
+/// cause a thousand messages.
 const SYMPTOMS_MAX: usize = 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -50,7 +55,7 @@ impl std::fmt::Display for Addressee {
     }
 }
 
-/// What a receiver knows of an episode.
+/// The last notification about an episode that a receiver has accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ToldSoFar {
     Nothing,
@@ -58,18 +63,18 @@ pub enum ToldSoFar {
     Resolved,
 }
 
-/// An alert from its beginning to its end. Times are milliseconds since 1970.
+/// One period during which an alert fires. Times are milliseconds since 1970.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Episode {
     pub alert: Alert,
-    /// Counts the episodes of one alert.
+    /// The sequence number of this episode among those of its alert.
     pub round: u64,
     pub value: f64,
     pub since_ms: u64,
     pub ended_ms: Option<u64>,
-    /// For email, what all recipients know.
+    /// What each receiver has been sent. For email, this is what all recipients have been sent.
     pub told: BTreeMap<AlertReceiver, ToldSoFar>,
-    /// What single email recipients know, by their addresses.
+    /// What each email recipient has been sent, by address.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub mailed: BTreeMap<String, ToldSoFar>,
 }
@@ -79,7 +84,7 @@ impl Episode {
         if self.ended_ms.is_some() { ToldSoFar::Resolved } else { ToldSoFar::Firing }
     }
 
-    /// Of an episode that is [due](Teller::due): whether this addressee is one of those who are still to be told.
+    /// Returns whether this addressee has yet to be notified of an episode that is [due](Teller::due).
     pub fn is_news_to(&self, addressee: &Addressee) -> bool {
         match addressee {
             Addressee::Webhook => true,
@@ -106,16 +111,17 @@ fn keep_most<K: Ord + Clone>(own: &mut BTreeMap<K, ToldSoFar>, other: &BTreeMap<
     }
 }
 
-/// What a node says to the others, with its status.
+/// The alert state that a node sends to the others along with its status.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct AlertNews {
-    /// The sites of which it hears a node itself, and whether one of those leads.
+    /// The sites in which this node can reach a node, and whether one of the reachable nodes is that site's
+    /// leader.
     pub hears: BTreeMap<String, bool>,
     pub symptoms: Vec<Symptom>,
     pub episodes: Vec<Episode>,
 }
 
-/// A node that lives.
+/// Another live node, and its alert state.
 #[derive(Debug, Clone)]
 pub struct Witness {
     pub node: String,
@@ -124,43 +130,44 @@ pub struct Witness {
     pub news: AlertNews,
 }
 
-/// What a node knows at one moment.
+/// The input of one step: everything that a node knows at that moment.
 pub struct Surroundings<'a> {
     pub leads: bool,
-    /// Its own.
+    /// This node's own symptoms.
     pub symptoms: &'a [Symptom],
-    /// The other nodes that it hears.
+    /// The other nodes that this node can reach.
     pub others: &'a [Witness],
     /// All sites that have nodes.
     pub sites: &'a BTreeSet<String>,
     pub receivers: &'a [AlertReceiver],
-    /// Since the node began.
+    /// The time since the node started.
     pub now: Duration,
-    /// Since 1970.
+    /// Milliseconds since 1970.
     pub now_ms: u64,
 }
 
-/// How an alert has looked from here.
+/// This node's recent observations of an alert's condition.
 struct Suspicion {
     wrong_since: Option<Duration>,
-    /// It is over then, unless it is found again.
+    /// The time at which the alert is resolved, unless it is detected again.
     calm_at: Duration,
 }
 
-/// One node's part.
+/// One node's state machine for alerts, which tracks the episodes and decides which notifications the node
+/// must send.
 pub struct Teller {
     node: String,
     site: String,
     episodes: BTreeMap<Alert, Episode>,
     suspicions: BTreeMap<Alert, Suspicion>,
-    /// Since when something is untold.
+    /// When each pending notification became necessary.
     owed: BTreeMap<(Alert, AlertReceiver, ToldSoFar), Duration>,
-    /// Sites and ids of the other nodes that live.
+    /// The sites and ids of the other live nodes.
     living: Vec<(String, String)>,
 }
 
 impl Teller {
-    /// `kept`: the episodes that the node knew when it ended.
+    /// `kept` has the episodes that the node saved before it last exited.
     pub fn new(node: &str, site: &str, kept: Vec<Episode>) -> Teller {
         Teller {
             node: node.to_owned(),
@@ -172,7 +179,8 @@ impl Teller {
         }
     }
 
-    /// Takes in what is known now, about once a second; gives what the others are to hear.
+    /// Processes the current observations, and returns the state to send to the other nodes. Call it about
+    /// once a second.
     pub fn step(&mut self, around: &Surroundings<'_>) -> AlertNews {
         self.living = around.others.iter().map(|other| (other.site.clone(), other.node.clone())).collect();
         for theirs in around.others.iter().flat_map(|other| &other.news.episodes) {
@@ -180,14 +188,15 @@ impl Teller {
             let was_open = own.ended_ms.is_none();
             own.merge(theirs);
             if was_open && own.ended_ms.is_some() {
-                // What spoke for it may be older than its end.
+                // The evidence for the alert may be older than its resolution.
                 self.suspicions.remove(&theirs.alert);
             }
         }
         let mut hears = BTreeMap::from([(self.site.clone(), around.leads)]);
         around.others.iter().for_each(|other| *hears.entry(other.site.clone()).or_default() |= other.leads);
         let symptoms = self.shown(around.symptoms);
-        // While a site has a leader, that one judges: nodes that hear different things would undo each other's word.
+        // While a site has a leader, only the leader starts alerts. Nodes with different views would
+        // otherwise undo each other's decisions.
         let may_begin = around.leads || !hears[&self.site];
         for symptom in self.gathered(around, &hears, &symptoms).into_values() {
             self.weigh(symptom, may_begin, around);
@@ -198,19 +207,19 @@ impl Teller {
         AlertNews { hears, symptoms, episodes: self.episodes.values().cloned().collect() }
     }
 
-    /// What this node is to tell the receiver now.
+    /// Returns the episodes that this node must send to the receiver now.
     pub fn due(&self, receiver: AlertReceiver, now: Duration) -> Vec<Episode> {
         let is_due = |episode: &&Episode| {
             let since = self.owed.get(&(episode.alert.clone(), receiver, episode.to_tell()));
             let turn = self.place_in_line(&episode.alert).map(|place| TURN * place);
             let is_untold = episode.told.get(&receiver).is_some_and(|told| *told < episode.to_tell());
-            // One that has just begun does not know yet who lives, and what they have told.
+            // A node that has just started does not know yet which nodes are alive, and what they have sent.
             is_untold && now >= SPREAD && since.zip(turn).is_some_and(|(since, turn)| now >= *since + turn)
         };
         self.episodes.values().filter(is_due).cloned().collect()
     }
 
-    /// The addressee has taken a message of these.
+    /// Records that the addressee has accepted a message with these episodes.
     pub fn told(&mut self, addressee: &Addressee, episodes: Vec<Episode>) {
         for mut episode in episodes {
             match addressee {
@@ -221,7 +230,7 @@ impl Teller {
         }
     }
 
-    /// Notes the emails that all of these recipients have by now, whichever nodes sent them.
+    /// Marks the emails as complete that all of these recipients have received, whichever nodes sent them.
     pub fn complete_emails(&mut self, recipients: &[Addressee]) {
         for episode in self.episodes.values_mut().filter(|episode| !episode.mailed.is_empty()) {
             if !recipients.is_empty() && !recipients.iter().any(|recipient| episode.is_news_to(recipient)) {
@@ -230,7 +239,8 @@ impl Teller {
         }
     }
 
-    /// The nodes of the alert's site come first. None: a site does not speak of its own death.
+    /// Returns this node's place in the queue of senders, in which the nodes of the alert's site come first.
+    /// Returns `None` for the alert that this node's own site is down.
     fn place_in_line(&self, alert: &Alert) -> Option<u32> {
         let may_tell = |site: &str| alert.rule != SITE_DOWN || site != alert.site;
         let own = (self.site != alert.site, &self.node);
@@ -242,7 +252,8 @@ impl Teller {
         self.episodes.get(alert).is_some_and(|episode| episode.ended_ms.is_none())
     }
 
-    /// Of the node's own symptoms: all that bear on an open episode, and so many more that are wrong.
+    /// Selects the symptoms to report: all that concern an open episode, and further problems up to
+    /// [`SYMPTOMS_MAX`] per rule.
     fn shown(&self, own: &[Symptom]) -> Vec<Symptom> {
         let (mut shown, more): (Vec<_>, Vec<_>) = own.iter().partition(|one| self.is_open(&one.alert));
         for symptom in more.into_iter().filter(|one| one.health == Health::Wrong) {
@@ -253,8 +264,8 @@ impl Teller {
         shown.into_iter().cloned().collect()
     }
 
-    /// The worst that a node of this site says of each alert, and how the sites are. One that any node hears is not
-    /// down: a line between two is cut.
+    /// Returns the worst symptom of each alert among this site's nodes, and the health of each site. A site
+    /// that any node can reach is not down, even if the link between two sites is cut.
     fn gathered(
         &self,
         around: &Surroundings<'_>,
@@ -332,7 +343,8 @@ impl Teller {
         self.suspicions = suspicions;
     }
 
-    /// A receiver that is new hears of what is open, not of what has ended.
+    /// Updates the pending notifications. A newly configured receiver is notified of open episodes, but not
+    /// of resolved ones.
     fn note_what_is_owed(&mut self, at: &Surroundings<'_>) {
         let before = std::mem::take(&mut self.owed);
         for episode in self.episodes.values_mut() {

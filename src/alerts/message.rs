@@ -1,4 +1,4 @@
-//! What is told: one message of all that is due.
+//! Builds one notification from all alerts that are due, as text for people and as JSON for programs.
 
 use serde_json::{Value, json};
 use weft_actors::status::StatusReport;
@@ -12,7 +12,7 @@ use super::rules;
 /// No message follows to say that a test alert has ended, so it names its own end.
 const TEST_LASTS_MS: u64 = 60_000;
 
-/// The same for people and for programs.
+/// A notification in all the forms that receivers need.
 #[derive(Debug, Clone, PartialEq)]
 pub struct AlertMessage {
     /// One line.
@@ -20,12 +20,13 @@ pub struct AlertMessage {
     pub text: String,
     /// The text without the runbooks, for a chat that takes only short messages.
     pub headlines: String,
-    /// With the fields of Alertmanager's webhook that there is something for, and `text` for chats.
+    /// The applicable fields of Alertmanager's webhook format, and `text` for chat services.
     pub json: Value,
 }
 
 impl AlertMessage {
-    /// Of at least one episode, as `node` tells it. The stop codes are taken from `report`.
+    /// Builds the message that `node` sends for these episodes, of which there must be at least one. The stop
+    /// codes are taken from `report`.
     pub fn of(cluster: &str, node: &str, episodes: &[Episode], report: &StatusReport) -> AlertMessage {
         let mut episodes: Vec<&Episode> = episodes.iter().collect();
         episodes.sort_by_key(|episode| episode.ended_ms.is_some());
@@ -98,7 +99,7 @@ fn status(episode: &Episode) -> &'static str {
     if episode.ended_ms.is_some() { "resolved" } else { "firing" }
 }
 
-/// As RFC 3339 has it.
+/// Formats a time according to RFC 3339.
 fn time(ms: u64) -> String {
     let text = Micros(ms / 1_000 * 1_000_000).utc().to_string();
     format!("{}Z", text.replace(' ', "T"))

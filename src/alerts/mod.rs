@@ -1,15 +1,16 @@
-//! Messages without Alertmanager: the nodes judge the critical rules of `grafana/alerts.yml` themselves.
+//! Sends alerts without Prometheus and Alertmanager. The nodes evaluate the critical rules of
+//! `grafana/alerts.yml` themselves, and send notifications by webhook or email.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `rules` | the rules and their words, read from that file |
-//! | `samples` | the current values of the metrics that the rules watch |
-//! | `symptoms` | what one node finds in its own metrics |
-//! | `episodes` | when an alert begins and ends, and which node tells whom; no clock and no socket |
-//! | `causes` | the stop codes behind an alert |
-//! | `message` | what is told |
-//! | `chat` | the formats of webhooks, and their refusals |
-//! | `send` | the webhook and the mail relay |
+//! | `rules` | Reads the rules and their texts from that file. |
+//! | `samples` | Provides the current values of the metrics that the rules watch. |
+//! | `symptoms` | Evaluates the rules against one node's metrics. |
+//! | `episodes` | Decides when an alert fires and ends, and which node sends it. It does no I/O. |
+//! | `causes` | Finds the stop codes behind an alert. |
+//! | `message` | Builds a notification. |
+//! | `chat` | The formats of webhooks, and their errors. |
+//! | `send` | The clients for the webhook and the mail relay. |
 
 mod causes;
 mod chat;

@@ -1,4 +1,5 @@
-//! The critical rules, read from the file that Prometheus gets: there is one wording.
+//! Reads the critical alert rules from `grafana/alerts.yml`, which is compiled into the program. Nodes and
+//! Prometheus therefore use the same names and texts.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -18,13 +19,13 @@ pub const TABLES_HELD: &str = "WeftTablesHeld";
 pub const FEED_STOPPED: &str = "WeftFeedStopped";
 pub const SITES_DIFFER: &str = "WeftSitesDiffer";
 
-/// One rule about one thing.
+/// The identity of an alert: a rule, and the object to which it applies.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Alert {
     pub rule: String,
-    /// Where it was found; for a site that is down, that one.
+    /// The site where it was detected. For the alert that a site is down, this is the site that is down.
     pub site: String,
-    /// As Prometheus would have them, but that `instance` is a node's id.
+    /// The labels as in Prometheus, except that `instance` is a node's id.
     pub labels: BTreeMap<String, String>,
 }
 
@@ -34,7 +35,7 @@ impl Alert {
         Alert { rule: rule.to_owned(), site: site.to_owned(), labels }
     }
 
-    /// A rule's summary or runbook, about this.
+    /// Fills a rule's summary or runbook template with this alert's labels and the value.
     pub fn fill(&self, template: &str, value: f64) -> String {
         let mut parts = template.split("{{");
         let mut text = parts.next().unwrap_or_default().to_owned();
@@ -73,30 +74,30 @@ fn as_duration(seconds: u64) -> String {
     }
 }
 
-/// A rule as the file has it.
+/// A rule as the file defines it.
 #[derive(Debug, Default)]
 pub struct AlertRule {
     pub name: &'static str,
     pub expression: &'static str,
-    /// It is told once it has held for so long.
+    /// How long the condition must hold before the alert fires.
     pub after: Duration,
     pub summary: &'static str,
     pub runbook: String,
     is_critical: bool,
 }
 
-/// All that are critical.
+/// Returns all rules with the severity `critical`.
 pub fn critical() -> &'static [AlertRule] {
     static RULES: LazyLock<Vec<AlertRule>> = LazyLock::new(|| read(FILE));
     &RULES
 }
 
-/// None: a later release has it.
+/// Returns `None` for an unknown rule, which a node of a later release may report.
 pub fn named(name: &str) -> Option<&'static AlertRule> {
     critical().iter().find(|rule| rule.name == name)
 }
 
-/// Reads as much of YAML as the file is written in.
+/// Parses the small subset of YAML that the file uses.
 fn read(file: &'static str) -> Vec<AlertRule> {
     let (mut rules, mut in_runbook) = (Vec::<AlertRule>::new(), false);
     for line in file.lines().map(str::trim) {

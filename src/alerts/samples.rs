@@ -53,7 +53,7 @@ pub struct SamplingRecorder<R> {
 }
 
 impl<R> SamplingRecorder<R> {
-    /// The stored value of the series, or None if its metric is not watched.
+    /// Returns the stored value of the series, or `None` if its metric is not watched.
     fn stored(&self, key: &Key) -> Option<Arc<AtomicU64>> {
         if !(self.is_watched)(key.name()) {
             return None;

@@ -1,4 +1,5 @@
-//! The webhook and the mail relay. No error names more of an address than host and port.
+//! Delivers alerts to a webhook and by email. Errors name only the host and port of an address, because the
+//! rest may be secret.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -19,12 +20,12 @@ use crate::cause::root_cause;
 use crate::config::{AlertReceivers, ConfigProblem, Deployment, MailRelay, RelayTls, process_environment};
 use crate::peer::pem;
 
-/// A receiver answers within this; a relay each command.
+/// The timeout for a webhook's response, and for each command to a mail relay.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
-/// How much of a webhook's answer is read.
+/// How much of a webhook's response is read.
 const ANSWER_BYTES_MAX: usize = 16 << 10;
 
-/// Why a message was not taken. It is tried again.
+/// Why a message was not delivered. The caller retries it.
 #[derive(Debug, thiserror::Error)]
 #[error("{place} did not accept the message: {cause}")]
 pub struct NotTaken {
@@ -32,7 +33,7 @@ pub struct NotTaken {
     cause: String,
 }
 
-/// Carries messages to the receivers of one configuration.
+/// Sends messages to the receivers of one configuration.
 pub struct Courier {
     receivers: AlertReceivers,
     http: Client,
@@ -40,10 +41,10 @@ pub struct Courier {
 }
 
 impl Courier {
-    /// None: the configuration has no `[alerts]`. Nobody is called yet.
+    /// Returns `None` if the configuration has no `[alerts]` section. No connection is made yet.
     ///
     /// # Errors
-    /// A variable that is not set, or a file that is of no use.
+    /// An environment variable is not set, or a file is invalid.
     pub fn open(deployment: &Deployment) -> Result<Option<Courier>, ConfigProblem> {
         let Some(options) = &deployment.alerts else { return Ok(None) };
         let receivers = options.receivers(&deployment.file, &process_environment)?;
@@ -56,13 +57,13 @@ impl Courier {
         Ok(Some(Courier { smtp: smtp.transpose()?, http: http.build().map_err(unfit)?, receivers }))
     }
 
-    /// Those that the configuration names.
+    /// Returns the kinds of receivers that are configured.
     pub fn receivers(&self) -> Vec<AlertReceiver> {
         let webhook = self.receivers.webhook.as_ref().map(|_| AlertReceiver::Webhook);
         webhook.into_iter().chain(self.smtp.as_ref().map(|_| AlertReceiver::Email)).collect()
     }
 
-    /// All who get messages in this way.
+    /// Returns all addressees of one kind of receiver.
     pub fn addressees(&self, receiver: AlertReceiver) -> Vec<Addressee> {
         match receiver {
             AlertReceiver::Webhook => self.receivers.webhook.iter().map(|_| Addressee::Webhook).collect(),
@@ -76,15 +77,15 @@ impl Courier {
         }
     }
 
-    /// Whether the addressee takes a message with so many alerts.
+    /// Returns whether the message is small enough for the addressee.
     pub fn has_room_for(&self, to: &Addressee, message: &AlertMessage) -> bool {
         *to != Addressee::Webhook || self.receivers.format.has_room_for(message)
     }
 
-    /// Tries once. A receiver that is not named takes everything.
+    /// Makes one attempt to send the message. It succeeds without sending if that receiver is not configured.
     ///
     /// # Errors
-    /// It is away, or refuses.
+    /// The receiver is unreachable, or rejects the message.
     pub async fn send(&self, to: &Addressee, message: &AlertMessage) -> Result<(), NotTaken> {
         match (to, &self.receivers.webhook, self.receivers.email.as_ref().zip(self.smtp.clone())) {
             (Addressee::Webhook, Some(url), _) => self.post(url.reveal(), message).await,
@@ -109,10 +110,10 @@ impl Courier {
         refusal.map_or(Ok(()), |cause| Err(not_taken(&url, cause)))
     }
 
-    /// Calls the heartbeat's address, if there is one.
+    /// Requests the heartbeat URL, if one is configured.
     ///
     /// # Errors
-    /// It is away, or refuses.
+    /// It is unreachable, or returns an error.
     pub async fn beat(&self) -> Result<(), NotTaken> {
         let Some(url) = &self.receivers.heartbeat else { return Ok(()) };
         let url = url.reveal();
@@ -152,7 +153,7 @@ fn transport(
     Ok(smtp.build())
 }
 
-/// Since 1970.
+/// Returns the milliseconds since 1970.
 pub fn now_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
 }
@@ -172,7 +173,7 @@ fn unanswered(url: &Url, error: reqwest::Error) -> NotTaken {
     )
 }
 
-/// The header names all recipients, and the envelope only this one.
+/// Sends one email. Its header names all recipients, and its envelope only `to`.
 async fn mail(
     relay: &MailRelay,
     smtp: SmtpTransport,
@@ -188,7 +189,7 @@ async fn mail(
     let envelope = Envelope::new(Some(relay.from.email.clone()), vec![to]);
     let head = head.envelope(envelope.map_err(|error| failed(error.to_string()))?);
     let mail = head.body(message.text.clone()).map_err(|error| failed(error.to_string()))?;
-    // Not one of the runtime's threads, for which a node that ends would wait.
+    // This uses a thread outside the runtime, because a node waits for the runtime's threads when it exits.
     let (reply, sent) = oneshot::channel();
     let sending = std::thread::Builder::new().spawn(move || drop(reply.send(smtp.send(&mail))));
     sending.map_err(|error| failed(error.to_string()))?;
@@ -207,7 +208,8 @@ mod tests {
 
     use super::*;
 
-    /// Says the first answer, and each further one to a command or a mail; gives what it heard.
+    /// Acts as an SMTP server. It sends the first reply at once, and each further one after a command or a
+    /// mail. Returns what it received.
     async fn talk(stream: impl AsyncRead + AsyncWrite + Unpin, answers: &[&str]) -> String {
         let (mut stream, mut heard) = (BufReader::new(stream), String::new());
         for (at, answer) in answers.iter().enumerate() {

@@ -9,17 +9,17 @@ use weft_actors::metrics;
 use super::rules::{Alert, CHANNEL_STOPPED, DISK_FULL, FEED_STOPPED, NOT_READ, SITES_DIFFER, TABLES_HELD};
 use super::samples::MetricSample;
 
-/// A database that was not read for longer is wrong.
+/// The alert fires if a database's binlog has not been read for longer than this.
 const NOT_READ_AFTER: Duration = Duration::from_secs(60);
-/// Of a disk.
+/// The alert fires if less than this share of a disk is free.
 const FREE_SHARE_MIN: f64 = 0.05;
 const QUARTER_HOUR: Duration = Duration::from_secs(900);
 const DISK_FREE: &str = metrics::NODE_DISK_FREE.name;
 const DISK_SIZE: &str = metrics::NODE_DISK_SIZE.name;
-/// Such a direction is stopped, and its cause has an alert of its own.
+/// A stalled direction counts as stopped, but its cause has an alert of its own.
 const STALLED: &str = metrics::CHANNEL_STALLED.name;
 
-/// What a node says of an alert. Of most that are well it says nothing.
+/// One node's observation of an alert's condition. Most healthy conditions are not reported at all.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Symptom {
     pub alert: Alert,
@@ -28,20 +28,20 @@ pub struct Symptom {
     pub value: f64,
 }
 
-/// Of two nodes' words the greater counts.
+/// If two nodes disagree, the greater value counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Health {
     Well,
-    /// Too early to say: it neither begins an alert nor lets one end.
+    /// It is too early to tell. This neither starts an alert nor lets one end.
     Unsure,
     Wrong,
 }
 
-/// When a series is wrong.
+/// The condition under which a series is a problem.
 #[derive(Clone, Copy)]
 enum SeriesTest {
     AboveZero,
-    /// A counter has risen within so long.
+    /// A counter has increased within this time.
     Rose(Duration),
 }
 
@@ -49,10 +49,10 @@ enum SeriesTest {
 struct SeriesRule {
     rule: &'static str,
     metric: &'static str,
-    /// Only series with one of these values of a label; none: all.
+    /// Limits the rule to the series in which this label has one of these values.
     only: Option<(&'static str, &'static [&'static str])>,
     test: SeriesTest,
-    /// It names the node.
+    /// Whether the alert gets a label that names the node.
     of_node: bool,
 }
 
@@ -92,13 +92,13 @@ pub fn is_watched(metric: &str) -> bool {
     [DISK_FREE, DISK_SIZE, STALLED].contains(&metric) || SERIES_RULES.iter().any(|rule| rule.metric == metric)
 }
 
-/// Looks at one node, again and again. Times are since the node began.
+/// Evaluates the rules repeatedly for one node. Times are measured from the node's start.
 pub struct SymptomFinder {
     node: String,
     site: String,
-    /// Each counter's last value, and when it rose last.
+    /// Each counter's last value, and when it last increased.
     counters: BTreeMap<Alert, (f64, Duration)>,
-    /// Instances of which nothing was read yet, and since when they are served here.
+    /// The instances from which nothing has been read yet, and since when this node has served them.
     unread: BTreeMap<String, Duration>,
 }
 
@@ -108,7 +108,8 @@ impl SymptomFinder {
         SymptomFinder { node, site, counters: BTreeMap::new(), unread: BTreeMap::new() }
     }
 
-    /// `lags` has the lag of each instance that the node serves, or None if nothing was read from it yet.
+    /// Returns the current symptoms. `lags` has the lag of each instance that the node serves, or `None` if
+    /// nothing was read from it yet.
     pub fn find(
         &mut self,
         samples: Vec<MetricSample>,
@@ -170,14 +171,16 @@ impl SymptomFinder {
         };
         match is_wrong {
             true => Some(Symptom { alert, health: Health::Wrong, value }),
-            // Other zeros are also those of a node that has handed the work over.
+            // For other rules, a zero proves nothing, because a node that has handed its work over also
+            // reports zero.
             false => {
                 (rule.rule == SITES_DIFFER).then_some(Symptom { alert, health: Health::Well, value: 0.0 })
             }
         }
     }
 
-    /// A node that takes a dead database over knows no lag; it counts from then.
+    /// Checks the capture lag. A node that takes over a dead database knows no lag, so it counts from the
+    /// takeover.
     fn of_databases(&mut self, lags: &BTreeMap<String, Option<Duration>>, now: Duration) -> Vec<Symptom> {
         self.unread.retain(|instance, _| lags.get(instance) == Some(&None));
         let mut found = Vec::new();
@@ -218,7 +221,7 @@ mod tests {
         finder.find(samples, &BTreeMap::new(), Duration::from_secs(second))
     }
 
-    /// Whoever adds a critical rule, or changes what one asks, changes what the nodes look for too.
+    /// Fails if a critical rule is added or changed without the same change to what the nodes evaluate.
     #[test]
     fn the_nodes_look_for_what_each_critical_rule_asks() {
         let mut judged = BTreeMap::from([

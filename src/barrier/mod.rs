@@ -1,13 +1,13 @@
 //! The barrier, which waits until targets have applied everything that their sources had committed.
 //!
-//! Waiting, home moves, switchovers and repairs all rely on it. It takes the source's position and then waits for the
-//! watermark of each direction. The nodes that serve the instances reply as soon as they have made that progress. Nothing
-//! is written, so a source may be read-only.
+//! `weft wait`, home moves, switchovers and repairs all rely on it. It takes the source's position and then
+//! waits for the watermark of each direction. The nodes that serve the instances reply as soon as they have
+//! made that progress. Nothing is written, so a source may be read-only.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `request` | what the nodes that serve the instances are asked |
-//! | `route` | the directions from one instance to another, through relays |
+//! | `request` | The requests to the nodes that serve the instances. |
+//! | `route` | The directions from one instance to another, through relays. |
 
 pub mod request;
 mod route;
@@ -45,7 +45,7 @@ pub struct MissingCommit;
 /// methods are cancel-safe, and several can run at once.
 pub struct Barrier<'a> {
     sites: &'a dyn BarrierSites,
-    /// Why it waits, by instance or direction.
+    /// Why the barrier is waiting, by instance or direction.
     obstacles: Board<BTreeMap<String, String>>,
 }
 
@@ -54,7 +54,8 @@ impl<'a> Barrier<'a> {
         Barrier { sites, obstacles: Board::default() }
     }
 
-    /// What it is waiting for, or was when its future was dropped, as sentences.
+    /// Returns sentences that say what the barrier is waiting for, or was waiting for when its future was
+    /// dropped.
     pub fn waits_for(&self) -> Vec<String> {
         self.obstacles.get().into_values().collect()
     }

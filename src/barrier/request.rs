@@ -1,4 +1,4 @@
-//! What a barrier asks the nodes that serve instances.
+//! The requests that a barrier sends to the nodes that serve instances, and their replies.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use weft_core::feed::position::FeedPosition;
 use weft_core::scn::Scn;
 
-/// The way to those nodes.
+/// Sends a barrier's requests to the serving nodes.
 pub trait BarrierSites: Send + Sync {
     /// Sends the request once to the node that serves the instance. An error says why no reply came.
     fn ask_serving_node<'a>(

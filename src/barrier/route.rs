@@ -1,4 +1,5 @@
-//! The directions over which one instance's changes reach another.
+//! Finds the paths of directions over which one instance's changes reach another, including paths through
+//! relays.
 
 use weft_core::site::DirectionName;
 
@@ -13,7 +14,8 @@ pub struct Route {
 }
 
 impl Route {
-    /// With `channel`, only the paths that use that channel. None means that nothing is replicated that way.
+    /// Returns `None` if nothing is replicated from `from` to `to`. With `channel`, only the paths that use
+    /// that channel count.
     pub fn between(deployment: &Deployment, from: &str, to: &str, channel: Option<&str>) -> Option<Route> {
         let mut paths = deployment.paths(from, to);
         paths.retain(|path| channel.is_none_or(|channel| path.iter().any(|hop| hop.channel == channel)));

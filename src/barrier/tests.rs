@@ -1,3 +1,5 @@
+//! Tests of the barrier against scripted replies of the serving nodes.
+
 use std::collections::VecDeque;
 use std::future::{pending, ready};
 use std::sync::Mutex;
@@ -65,7 +67,7 @@ fn route(instances: &[&str]) -> Route {
     Route { from: instances[0].to_owned(), paths: vec![instances.windows(2).map(hop).collect()] }
 }
 
-/// None: it was still waiting after a minute.
+/// Returns `None` if the barrier is still waiting after a minute.
 async fn deliver(
     sites: &ScriptedSites,
     instances: &[&str],

@@ -1,4 +1,4 @@
-//! Where the keys of gossip come from.
+//! The sources of the keys that protect gossip datagrams: one key for the whole cluster, or one key per node.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,18 +6,19 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use weft_core::gossip::key::{GossipKey, KeyRing};
 
-/// Knows what datagrams are sealed with now. Asked for each of them.
+/// Provides the current keys. It is called for each datagram.
 pub trait KeySource: Send + Sync + 'static {
     fn ring(&self) -> Arc<KeyRing>;
 
-    /// Whether all nodes have had the same keys from the start, so that another key is a mistake.
+    /// Returns whether all nodes have had the same keys from the start, so that an unknown key indicates a
+    /// configuration error.
     fn are_shared(&self) -> bool {
         true
     }
 }
 
-/// One key for all nodes: made of the cluster's token, or of its name alone where no node hears anything but
-/// its own machine.
+/// One key for all nodes. It is derived from the cluster's token, or only from its name if all nodes use
+/// loopback addresses.
 #[derive(Debug, Clone)]
 pub struct SharedKey(Arc<KeyRing>);
 
@@ -33,9 +34,9 @@ impl KeySource for SharedKey {
     }
 }
 
-/// A key for each node, drawn at its start, for clusters that have certificates and no token: nodes tell each
-/// other theirs over the peer link, which certificates protect. Until two nodes did, they do not hear each
-/// other.
+/// A random key for each node, generated at its start, for clusters that have certificates and no token.
+/// Nodes exchange their keys over the peer link, which TLS protects. Two nodes ignore each other's gossip
+/// until they have done so.
 pub struct LearnedKeys {
     secret: [u8; 32],
     learned: RwLock<Learned>,
@@ -47,19 +48,19 @@ struct Learned {
 }
 
 impl LearnedKeys {
-    /// Draws this node's key.
+    /// Generates this node's key.
     pub fn draw() -> LearnedKeys {
         let secret = rand::random();
         let ring = Arc::new(KeyRing { own: GossipKey::from_chance(&secret), others: Vec::new() });
         LearnedKeys { secret, learned: RwLock::new(Learned { by_node: BTreeMap::new(), ring }) }
     }
 
-    /// What to tell the others, over a link that is safe.
+    /// Returns this node's secret, which must only be sent over a secure link.
     pub fn secret(&self) -> [u8; 32] {
         self.secret
     }
 
-    /// What another node told; replaces what it told before it was started again.
+    /// Stores another node's secret, replacing any from before that node restarted.
     pub fn learn(&self, node: &str, secret: [u8; 32]) {
         let mut learned = self.learned.write().unwrap_or_else(PoisonError::into_inner);
         if learned.by_node.insert(node.to_owned(), secret) == Some(secret) {

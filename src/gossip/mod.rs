@@ -1,7 +1,9 @@
-//! Who lives in all sites, and what each node says of itself, by gossip over UDP at the peer address' port.
+//! Detects which nodes of all sites are alive, and spreads each node's announced state. It uses gossip over
+//! UDP, on the port of the peer address.
 //!
-//! chitchat spreads what nodes say. What it sends goes through [`socket`], sealed and in datagrams that every
-//! path carries; who lives is decided by `weft_core::gossip::roll`, from the beats that arrive.
+//! The crate chitchat spreads the state. Its messages go through [`socket`], which authenticates them and
+//! splits them into datagrams that are small enough for any network. `weft_core::gossip::roll` decides which
+//! nodes are alive, from the heartbeats that arrive.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -26,21 +28,21 @@ mod socket;
 #[cfg(test)]
 mod tests;
 
-/// Who this node is, and how it finds the others.
+/// This node's identity, and how it finds the other nodes.
 #[derive(Clone)]
 pub struct GossipConfig {
     pub cluster: String,
     /// This node's id, unique in the whole deployment.
     pub node: String,
-    /// Where it is; others reach it at `place.peer`, over TCP and UDP.
+    /// The node's site and addresses. Other nodes reach it at `place.peer`, over TCP and UDP.
     pub place: Place,
-    /// Greater at each start of the node: the time of its start in microseconds since the Unix epoch.
+    /// The node's start time in microseconds since the Unix epoch. It must be greater at each start.
     pub generation: u64,
-    /// Where it listens: the peer address.
+    /// The peer address on which the node listens.
     pub listen: SocketAddr,
-    /// Where the configuration names that address, for errors, for example `sites.sh.nodes.sh-1.peer`.
+    /// The configuration key of that address, for error messages, such as `sites.sh.nodes.sh-1.peer`.
     pub listen_key: String,
-    /// `host:port` of all other configured nodes, as others reach them. One that is reached is enough.
+    /// The `host:port` of every other configured node. Reaching one of them is enough.
     pub seeds: Vec<String>,
     pub keys: Arc<dyn KeySource>,
 }
@@ -59,8 +61,8 @@ pub enum GossipError {
     Bind { key: String, address: SocketAddr, cause: io::Error },
 }
 
-/// A node that takes part. Dropping it falls silent at once, which others notice after some two seconds;
-/// [`Gossip::stop`] tells them.
+/// This node's running gossip. Dropping it stops it at once, which other nodes notice after about two
+/// seconds. [`Gossip::stop`] notifies them instead.
 #[derive(Debug)]
 pub struct Gossip {
     address: SocketAddr,
@@ -73,7 +75,7 @@ pub struct Gossip {
 }
 
 impl Gossip {
-    /// Begins. Within a tokio runtime.
+    /// Starts gossip. It must be called within a tokio runtime.
     ///
     /// # Errors
     /// The port is in use, or the address is not this machine's.
@@ -112,23 +114,24 @@ impl Gossip {
         Gossip { address, members: members_seen, conflicts: conflicts_seen, said, left_out, stopping, task }
     }
 
-    /// Where it listens: the port is known even if 0 was asked for.
+    /// Returns the listening address, with the actual port if port 0 was requested.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Every node of any site that was heard of within a day, this one included once it takes part.
+    /// Returns every node of any site that was seen within the last day, including this one once it has
+    /// joined.
     pub fn members(&self) -> watch::Receiver<Arc<Members>> {
         self.members.clone()
     }
 
-    /// Another node that lives under this node's id and began first; this one has to end then, with the
-    /// conflict as its last line.
+    /// Reports another live node that has this node's id and started earlier. This node must then exit, with
+    /// the conflict as its error.
     pub fn conflicts(&self) -> watch::Receiver<Option<Conflict>> {
         self.conflicts.clone()
     }
 
-    /// What all others shall know of this node; replaces what it said before.
+    /// Replaces the state that this node announces to all others.
     pub fn say(&self, said: NodeAnnouncement) {
         self.said.send_if_modified(|known| {
             let is_new = *known != said;
@@ -137,8 +140,8 @@ impl Gossip {
         });
     }
 
-    /// These nodes are not among the members any more, dead or alive: they were removed. Replaces what was left out
-    /// before.
+    /// Excludes these removed nodes from the members, whether they are dead or alive. It replaces the
+    /// previous set.
     pub fn leave_out(&self, nodes: &BTreeSet<String>) {
         self.left_out.send_if_modified(|known| {
             let is_new = known != nodes;
@@ -147,7 +150,7 @@ impl Gossip {
         });
     }
 
-    /// Tells the others that this node ends, and ends within a second.
+    /// Notifies the other nodes that this node is leaving, and stops within a second.
     pub async fn stop(mut self) {
         self.stopping.cancel();
         if let Err(cause) = (&mut self.task).await {

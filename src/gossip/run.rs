@@ -1,4 +1,5 @@
-//! Keeps a node in the conversation: runs chitchat, tells it what to say, and reads who lives.
+//! The task behind gossip. It runs chitchat, publishes this node's state through it, and turns what it
+//! receives into the list of members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv6Addr, SocketAddr};
@@ -20,18 +21,19 @@ use super::GossipConfig;
 use super::seeds::{SeedAddresses, look_up, look_up_for_ever};
 use super::socket::{SealedTransport, Wire};
 
-/// Each node speaks to some others so often.
+/// The interval between gossip rounds, in each of which a node contacts a few others.
 const ROUND_EVERY: Duration = Duration::from_millis(200);
-/// Who lives is decided so often.
+/// How often the node decides which members are alive.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// Configured nodes that are not alive are spoken to so often: one of them may be back, or a cut healed.
+/// How often configured nodes that seem dead are contacted, in case they are back or a partition has healed.
 const SEEDS_EVERY: Duration = Duration::from_millis(500);
-/// Long enough for a last word to reach other sites.
+/// Long enough for the announcement that this node is leaving to reach other sites.
 const LAST_WORD_FOR: Duration = Duration::from_millis(400);
-/// The wait before gossip that broke begins again, or an own name that is not known is looked up again.
+/// The pause before failed gossip is restarted, or the lookup of the node's own name is retried.
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
-/// chitchat tells newcomers of dead runs for half of this. Long enough for all to hear of the end, short enough
-/// for a node that fails at each start; how long the dead are shown is the roll's to say.
+/// chitchat tells new nodes about dead incarnations for half of this time. That is long enough for all nodes
+/// to learn of the death, and short enough for a node that crashes at each start. The roll decides how long
+/// dead nodes are shown.
 const DEAD_TOLD_FOR: Duration = Duration::from_secs(10 * 60);
 
 const SITE: &str = "site";
@@ -43,11 +45,11 @@ const LEAVING: &str = "leaving";
 /// The task behind [`super::Gossip`].
 pub(super) struct Speaker {
     pub(super) config: GossipConfig,
-    /// Where it listens.
+    /// The address on which the node listens.
     pub(super) address: SocketAddr,
     pub(super) wire: Arc<dyn Wire>,
     pub(super) to_say: watch::Receiver<NodeAnnouncement>,
-    /// Nodes that do not count, by id.
+    /// The ids of the removed nodes.
     pub(super) to_leave_out: watch::Receiver<BTreeSet<String>>,
     pub(super) members: watch::Sender<Arc<Members>>,
     pub(super) conflicts: watch::Sender<Option<Conflict>>,
@@ -61,7 +63,8 @@ impl Speaker {
         let stopping = self.stopping.clone();
         let speaking = async {
             let address = self.own_address().await;
-            // A run that broke is followed by one of the next generation: others take its words for new.
+            // After a failure, gossip restarts with the next generation, so that other nodes accept its state
+            // as new.
             for generation in self.config.generation.. {
                 let run = NodeRun { id: self.config.node.clone(), generation, address };
                 match self.speak(run, &seeds).await {
@@ -75,13 +78,13 @@ impl Speaker {
         };
         tokio::select! {
             () = speaking => {}
-            // Only names end it: those that it has are found.
+            // The lookup ends early if all seeds are IP addresses, which must not end gossip.
             () = async { looking_up.await; std::future::pending().await } => {}
             () = async { stopping.cancelled().await; sleep(2 * LAST_WORD_FOR).await } => {}
         }
     }
 
-    /// Where others shall send: the address behind the name that they are told, of the kind that is listened to.
+    /// Resolves this node's announced peer address to an IP address of the version on which it listens.
     async fn own_address(&self) -> SocketAddr {
         let peer = &self.config.place.peer;
         let mut is_told = false;
@@ -111,7 +114,7 @@ impl Speaker {
         }
     }
 
-    /// Takes part until the node stops. Errors are chitchat's, which has no kinds of them.
+    /// Runs gossip until the node stops. The errors come from chitchat, which has no error type of its own.
     async fn speak(
         &mut self,
         run: NodeRun,
@@ -160,9 +163,10 @@ impl Speaker {
             cluster_id: self.config.cluster.clone(),
             gossip_interval: ROUND_EVERY,
             listen_addr: self.address,
-            // Seeds are looked up and spoken to here: chitchat looks names up once a minute.
+            // This module resolves and contacts the seeds itself, because chitchat resolves names only once a
+            // minute.
             seed_nodes: Vec::new(),
-            // Only decides whom chitchat speaks to first; who lives is the roll's to say.
+            // This only affects which nodes chitchat contacts first. The roll decides which nodes are alive.
             failure_detector_config: FailureDetectorConfig {
                 initial_interval: Duration::from_millis(500),
                 dead_node_grace_period: DEAD_TOLD_FOR,
@@ -194,18 +198,19 @@ impl Speaker {
         });
     }
 
-    /// Addresses of configured nodes at which nobody says to live.
+    /// Returns the addresses of configured nodes that no live member announces.
     fn silent_seeds(&self, found: &SeedAddresses) -> Vec<SocketAddr> {
         let members = self.members.borrow();
         let alive: Vec<_> = members.values().filter(|member| member.alive).collect();
-        // A node may tell an address that leads nowhere from here. Then only this keeps it heard.
+        // A node may announce an address that is unreachable from this one. It then stays in contact only as
+        // a seed.
         let is_silent =
             |addresses: &[SocketAddr]| !alive.iter().any(|member| addresses.contains(&member.run.address));
         let silent = found.iter().filter(|(_, addresses)| is_silent(addresses));
         silent.flat_map(|(_, addresses)| addresses).copied().filter(|to| reaches(self.address, *to)).collect()
     }
 
-    /// Nobody has to wait for the silence.
+    /// Announces that this node is leaving, so that the others need not wait for a timeout.
     async fn say_goodbye(&self, chitchat: &ChitchatHandle) -> Result<(), anyhow::Error> {
         chitchat.with_chitchat(|chitchat| chitchat.self_node_state().set(LEAVING, "yes")).await;
         let members = self.members.borrow().clone();
@@ -217,13 +222,14 @@ impl Speaker {
     }
 }
 
-/// The address for others to send to, one that leaves the machine before one that does not.
+/// Chooses the address to announce, preferring one that is not a loopback address.
 fn best_of(addresses: &[SocketAddr], from: SocketAddr) -> Option<SocketAddr> {
     let reached = addresses.iter().copied().filter(|to| reaches(from, *to));
     reached.min_by_key(|to| to.ip().is_loopback())
 }
 
-/// Whether a socket at `from` can send to `to`: one at all addresses of IPv6 has those of IPv4 too.
+/// Returns whether a socket at `from` can send to `to`. A socket on the IPv6 wildcard address also reaches
+/// IPv4.
 fn reaches(from: SocketAddr, to: SocketAddr) -> bool {
     from.is_ipv6() == to.is_ipv6() || from.ip() == Ipv6Addr::UNSPECIFIED
 }
@@ -235,7 +241,7 @@ fn place_pairs(place: &Place) -> Vec<(String, String)> {
         .into()
 }
 
-/// Says what is new, and takes back what holds no more.
+/// Updates this node's state in chitchat: sets the current keys, and deletes the obsolete ones.
 fn tell(own: &mut NodeState, told: &mut BTreeMap<String, String>, pairs: &BTreeMap<String, String>) {
     if told == pairs {
         return;
@@ -249,7 +255,8 @@ fn tell(own: &mut NodeState, told: &mut BTreeMap<String, String>, pairs: &BTreeM
     told.clone_from(pairs);
 }
 
-/// What chitchat knows of a run; None until it knows where that is.
+/// Returns what chitchat knows of one incarnation of a node, or `None` until its site and address have
+/// arrived.
 fn sighting(state: &NodeState) -> Option<Sighting> {
     let id = state.chitchat_id();
     let text = |key: &str| state.get(key).map(str::to_owned);
@@ -272,7 +279,8 @@ fn sighting(state: &NodeState) -> Option<Sighting> {
     })
 }
 
-/// The number is private to chitchat, but for its encoding: eight bytes, little-endian.
+/// Returns the heartbeat counter. chitchat exposes only its encoding, which is eight bytes in little-endian
+/// order.
 fn beat(state: &NodeState) -> Option<u64> {
     let bytes = state.heartbeat().serialize_to_vec();
     bytes.try_into().ok().map(u64::from_le_bytes)

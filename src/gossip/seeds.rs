@@ -1,5 +1,5 @@
-//! Finds the addresses of configured nodes, again and again: names may not be known yet, or lead elsewhere
-//! later.
+//! Resolves the peer addresses of the configured nodes, which gossip uses as seeds. It does so repeatedly,
+//! because a DNS name may not exist yet or may change.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -10,15 +10,15 @@ use tokio::net::lookup_host;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-/// Names are looked up so often.
+/// How often names are resolved.
 const LOOK_UP_EVERY: Duration = Duration::from_secs(5);
-/// One look-up takes at most this.
+/// The timeout of one lookup.
 const LOOK_UP_MAX: Duration = Duration::from_secs(4);
 
-/// By `host:port`; a host that was not found yet has no addresses.
+/// The resolved addresses by `host:port`. A host that was not resolved yet has none.
 pub(super) type SeedAddresses = BTreeMap<String, Vec<SocketAddr>>;
 
-/// Looks up names until nobody wants to know; ends early if there are only IP addresses.
+/// Resolves the names until all receivers are dropped. It returns early if there are only IP addresses.
 pub(super) async fn look_up_for_ever(seeds: Vec<String>, found: watch::Sender<SeedAddresses>) {
     let (addresses, names): (Vec<_>, Vec<_>) =
         seeds.into_iter().partition(|seed| seed.parse::<SocketAddr>().is_ok());
@@ -34,7 +34,7 @@ pub(super) async fn look_up_for_ever(seeds: Vec<String>, found: watch::Sender<Se
     }
 }
 
-/// Keeps the former addresses of a name that is not found now.
+/// Stores the result of a lookup. If it failed, the name keeps its previous addresses.
 fn note(found: &watch::Sender<SeedAddresses>, name: &str, addresses: Result<Vec<SocketAddr>, String>) {
     let is_known = found.borrow().contains_key(name);
     match addresses {

@@ -1,4 +1,5 @@
-//! chitchat's messages over UDP, sealed. What does not verify is dropped, counted, and logged once a minute.
+//! The UDP transport for chitchat, which authenticates every datagram. A datagram that fails verification is
+//! dropped and counted, and logged at most once a minute.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -19,21 +20,22 @@ use weft_core::gossip::packet::{Life, Refused};
 
 use super::keys::KeySource;
 
-/// Longer datagrams are none of ours: they are cut, and do not verify.
+/// Weft sends no longer datagrams. A longer one is truncated, and fails verification.
 const READ_BYTES: usize = 2048;
-/// The wait after a read that failed, which says nothing of the next.
+/// The pause after a failed read. The next read may still succeed.
 const READ_AGAIN_AFTER: Duration = Duration::from_millis(50);
 const COMPLAIN_EVERY: Duration = Duration::from_secs(60);
 
-/// Datagrams that may be lost, repeated or late.
+/// A socket for datagrams, which may be lost, duplicated or delayed.
 pub(super) trait Wire: Send + Sync + 'static {
-    /// The next one's bytes in `buffer`, and where it is from. May be dropped at any point.
+    /// Receives the next datagram into `buffer`, and returns its length and sender. It is cancel-safe.
     fn receive<'a>(&'a self, buffer: &'a mut [u8]) -> BoxFuture<'a, io::Result<(usize, SocketAddr)>>;
 
     fn send<'a>(&'a self, to: SocketAddr, datagram: &'a [u8]) -> BoxFuture<'a, io::Result<()>>;
 }
 
-/// A socket for IPv6 may hear and reach IPv4 too: addresses are the plain ones outside.
+/// An IPv6 socket may also carry IPv4 traffic. Callers always see plain IPv4 addresses instead of mapped
+/// ones.
 impl Wire for UdpSocket {
     fn receive<'a>(&'a self, buffer: &'a mut [u8]) -> BoxFuture<'a, io::Result<(usize, SocketAddr)>> {
         async {
@@ -55,7 +57,7 @@ impl Wire for UdpSocket {
     }
 }
 
-/// Opens [`Sealed`] sockets over one wire; each is a life of its own.
+/// Opens [`Sealed`] sockets over one datagram socket. Each has a new incarnation id.
 pub(super) struct SealedTransport {
     pub(super) wire: Arc<dyn Wire>,
     pub(super) keys: Arc<dyn KeySource>,
@@ -64,14 +66,14 @@ pub(super) struct SealedTransport {
 #[async_trait]
 impl Transport for SealedTransport {
     async fn open(&self, _listen: SocketAddr) -> anyhow::Result<Box<dyn Socket>> {
-        // A counter that is there only once it counted hides its first step.
+        // The counters start at zero, so that Prometheus sees their first increase.
         for cause in [Refused::Malformed, Refused::Version(0), Refused::Forged, Refused::Stale] {
             refused(cause).increment(0);
         }
         Ok(Box::new(Sealed {
             wire: self.wire.clone(),
             keys: self.keys.clone(),
-            // 0 stands for nobody.
+            // The id 0 is reserved for an unknown incarnation.
             exchange: Exchange::new(Life(rand::random::<u64>().max(1))),
             began: Instant::now(),
             buffer: vec![0; READ_BYTES],
@@ -91,7 +93,7 @@ struct Sealed {
 
 #[async_trait]
 impl Socket for Sealed {
-    /// Never fails: an address that cannot be reached now is as good as a lost datagram.
+    /// Never fails, because an unreachable address is treated like a lost datagram.
     async fn send(&mut self, to: SocketAddr, message: ChitchatMessage) -> anyhow::Result<()> {
         let bytes = message.serialize_to_vec();
         let datagrams = self.exchange.send(self.began.elapsed(), &self.keys.ring(), to, &bytes);
@@ -101,7 +103,7 @@ impl Socket for Sealed {
         Ok(())
     }
 
-    /// Never fails. May be dropped at any point: an answer is lost then, as any datagram may be.
+    /// Never fails. If it is cancelled, a reply may be lost, as any datagram may be.
     async fn recv(&mut self) -> anyhow::Result<(SocketAddr, ChitchatMessage)> {
         loop {
             let (bytes, from) = match self.wire.receive(&mut self.buffer).await {
@@ -146,8 +148,8 @@ impl Sealed {
 
     fn refuse(&mut self, from: SocketAddr, cause: Refused) {
         refused(cause).increment(1);
-        // What comes late or twice is the network's way, and so is a node that was started again and has not told
-        // its new key yet.
+        // Late or duplicate datagrams are normal. So is an unknown key, if a restarted node has not sent its
+        // new one yet.
         let is_usual = cause == Refused::Stale || cause == Refused::Forged && !self.keys.are_shared();
         if is_usual || self.complained.is_some_and(|at| at.elapsed() < COMPLAIN_EVERY) {
             return;

@@ -1,10 +1,11 @@
-//! The last day of the whole deployment, as one node saw it.
+//! The last day's history of the whole cluster, as one node observed it. The console shows it as charts of
+//! lag and throughput, and as a list of events.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `report` | points and events, as they are kept and shown |
-//! | `observer` | makes them of one status after the other; no clock and no file |
-//! | `store` | the files |
+//! | `report` | The types of points and events. |
+//! | `observer` | Derives points and events from successive statuses. It does no I/O. |
+//! | `store` | Writes and reads the files. |
 
 pub mod observer;
 pub mod report;

@@ -1,4 +1,5 @@
-//! Makes points and events of one status after the other.
+//! Derives the history from successive status reports. Each direction gets about one point of figures per
+//! minute, and changes such as a stop or a failover become events.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,9 +10,10 @@ use super::report::HistoryEventKind::{Failover, Pause, Recovery, Stop};
 use super::report::{HistoryEvent, HistoryPoint};
 
 const MINUTE_MS: u64 = 60_000;
-/// For each so many directions a point is a minute longer, so that the files do not grow with them.
+/// A point covers one more minute for each group of this many directions, so that the files do not grow with
+/// their number.
 const DIRECTIONS_A_MINUTE: usize = 200;
-/// A node that has just begun has not heard the others yet.
+/// A node that has just started needs this long to get the reports of the others.
 const HEARD_WITHIN_MS: u64 = 5_000;
 
 /// A point with the name of its channel.
@@ -32,16 +34,17 @@ struct SeenDirection {
 #[derive(Default)]
 pub struct Observer {
     began_ms: Option<u64>,
-    /// By channel and target.
+    /// The directions, by channel and target.
     directions: BTreeMap<(String, String), SeenDirection>,
     dead_nodes: BTreeSet<String>,
     dead_databases: BTreeSet<String>,
-    /// By instance: the node that read it last, and the epoch of its SCNs, which rises with each other server.
+    /// For each instance, the node that read it last, and the epoch of its SCNs, which increases with each
+    /// change of server.
     readers: BTreeMap<String, (String, Option<u32>)>,
 }
 
 impl Observer {
-    /// The points that are complete now, and what has happened since the last look.
+    /// Processes a status. Returns the points that are now complete, and the events since the last call.
     pub fn look(&mut self, status: &StatusReport, now_ms: u64) -> (Vec<ChannelPoint>, Vec<HistoryEvent>) {
         let (mut points, mut events) = (Vec::new(), Vec::new());
         let step_ms = MINUTE_MS * status.channels.len().div_ceil(DIRECTIONS_A_MINUTE).max(1) as u64;
@@ -49,7 +52,8 @@ impl Observer {
             let done = seen.point.take_if(|point| point.time_ms / step_ms != now_ms / step_ms);
             points.extend(done.map(|point| (channel.clone(), point)));
         }
-        // While a direction moves, two nodes may speak of it for a moment: the one that was seen is believed.
+        // While a direction moves, two nodes may briefly report it. The node that reported it before is
+        // preferred.
         let mut heard: BTreeMap<(String, String), &ChannelStatus> = BTreeMap::new();
         for direction in status.channels.iter().filter(|one| one.last_heard_ms.is_none()) {
             let key = (direction.name.clone(), direction.to.clone());
@@ -70,7 +74,7 @@ impl Observer {
         (points, events)
     }
 
-    /// Those that are not complete yet.
+    /// Returns the points that are not complete yet.
     pub fn open_points(&self) -> Vec<ChannelPoint> {
         let open = self.directions.iter();
         open.filter_map(|((channel, _), seen)| Some((channel.clone(), seen.point.clone()?))).collect()
@@ -100,7 +104,7 @@ impl Observer {
         for instance in down.iter().filter(|instance| self.dead_databases.insert((**instance).clone())) {
             tell(instance, Stop, format!("Database {instance} does not respond"));
         }
-        // Nobody says that it is down while its site is not heard, either.
+        // A database also disappears from the list while its site is unreachable, which is not a recovery.
         let is_served = |instance: &String| {
             status.channels.iter().any(|one| one.to == *instance && one.last_heard_ms.is_none())
                 || status.sources.iter().any(|one| one.instance == *instance && one.last_heard_ms.is_none())
@@ -153,7 +157,7 @@ impl SeenDirection {
             events.push(HistoryEvent::new(now_ms, kind, text).about([now.name.clone()]).with_detail(detail));
         };
         let state = match now.state {
-            // It does so at each try, and with each configuration.
+            // A direction passes through this state at each retry and with each new configuration.
             ChannelState::Starting => return,
             ChannelState::Copying => ChannelState::Running,
             state => state,
@@ -174,7 +178,8 @@ impl SeenDirection {
         }
     }
 
-    /// Counters begin anew with each configuration, and another node's say nothing of what this one counted.
+    /// Adds the status to the current point. Counters restart with each configuration, and those of different
+    /// nodes cannot be compared.
     fn count(&mut self, now: &ChannelStatus, now_ms: u64) {
         let is_same = std::mem::replace(&mut self.node, now.node.clone()) == now.node;
         let more = |before: &mut u64, now: u64| {

@@ -1,8 +1,9 @@
-//! Points and events, as they are kept and shown. Times are milliseconds since 1970.
+//! The points and events of the history, as they are stored and as the HTTP API returns them. Times are
+//! milliseconds since 1970.
 
 use serde::{Deserialize, Serialize};
 
-/// So far back the history reaches.
+/// How far back the history reaches.
 pub const DAY_MS: u64 = 86_400_000;
 
 /// What a node observed during the last day. Times are milliseconds since 1970.

@@ -1,7 +1,9 @@
-//! The history on disk: a file for each hour, named by the hours since 1970. Format 1.
+//! Stores the history on disk, in one file per hour, which is named after the number of hours since 1970.
+//! This is format 1.
 //!
-//! A file is one of [`records`]. Each record is a line, and JSON behind it: a channel's name and a [`HistoryPoint`], or
-//! an empty line and a [`HistoryEvent`]. Nothing is synced; what a crash tears off is a gap in a curve.
+//! Each file consists of [`records`]. A record is one line followed by JSON: either a channel's name and a
+//! [`HistoryPoint`], or an empty line and a [`HistoryEvent`]. Nothing is synced, because data lost in a crash
+//! only leaves a gap in a chart.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufReader, Write};
@@ -14,13 +16,13 @@ use super::report::{DAY_MS, HistoryEvent, HistoryReport};
 
 const KIND: FileKind = FileKind { magic: *b"WEFTHIST", version: 1 };
 const HOUR_MS: u64 = 3_600_000;
-/// Of an hour no more is kept.
+/// Once an hour's file has this size, further records are dropped.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
-/// Writes the files. All of it may wait for the disk.
+/// Writes the files. All its methods may block on the disk.
 pub struct HistoryStore {
     directory: PathBuf,
-    /// The hour that is written, its file, and how long that is.
+    /// The hour that is being written, its file, and the file's length.
     open: Option<(u64, File, u64)>,
 }
 
@@ -30,7 +32,7 @@ impl HistoryStore {
     }
 
     /// # Errors
-    /// These are not kept; the next ones may be.
+    /// These points and events were not stored. A later call may succeed.
     pub fn append(
         &mut self,
         points: &[ChannelPoint],
@@ -45,7 +47,7 @@ impl HistoryStore {
             records::put(&mut bytes, format!("\n{}", serde_json::to_string(event)?).as_bytes())?;
         }
         let hour = now_ms / HOUR_MS;
-        // After a failure it is opened anew, which cuts off what was written of a record.
+        // After a failure, the file is reopened, which truncates any partial record.
         let (_, mut file, mut length) = match self.open.take() {
             Some(open) if open.0 == hour => open,
             _ => self.begin(hour)?,
@@ -58,7 +60,7 @@ impl HistoryStore {
         Ok(())
     }
 
-    /// Deletes what is older than a day, and opens the hour's file behind its last whole record.
+    /// Deletes the files that are older than a day, and opens the hour's file after its last complete record.
     fn begin(&self, hour: u64) -> io::Result<(u64, File, u64)> {
         fs::create_dir_all(&self.directory)?;
         for entry in fs::read_dir(&self.directory)?.flatten() {
@@ -75,7 +77,8 @@ impl HistoryStore {
                 reader.whole_bytes()
             }
             Err(RecordError::Io(error)) => return Err(error),
-            // It is new, or of another release, whose hour is not worth keeping this one's out.
+            // The file is new, or has another release's format. Losing that hour is better than not recording
+            // this one.
             Err(RecordError::Kind | RecordError::Torn { .. }) => 0,
         };
         file.set_len(whole)?;

@@ -1,4 +1,4 @@
-//! Spans as the protocol has them.
+//! Converts Weft's trace spans into the protobuf messages of OTLP, the OpenTelemetry protocol.
 
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
@@ -9,7 +9,7 @@ use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span as OtlpSpan, Status};
 use weft_actors::trace::{Fact, Span};
 
-/// Who sends: the node.
+/// The identity of the node that sends the spans.
 #[derive(Debug, Clone)]
 pub struct Sender {
     pub service: String,
@@ -18,10 +18,10 @@ pub struct Sender {
     pub node: String,
 }
 
-/// W3C trace flags: sampled, and the last 56 bits of the id are as good as random.
+/// The W3C trace flags, which say that the trace is sampled and that the last 56 bits of its id are random.
 const FLAGS: u32 = 0b11;
 
-/// What the protocol calls the resource: where the spans are from.
+/// Builds the OTLP resource, which describes where the spans come from.
 pub(super) fn resource(sender: &Sender) -> Resource {
     let of = [
         ("service.name", sender.service.as_str()),

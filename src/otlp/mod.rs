@@ -1,8 +1,7 @@
-//! Sends traces to a collector: OTLP over HTTP, in protobuf.
-//! Format: <https://opentelemetry.io/docs/specs/otlp/#otlphttp>
+//! Sends traces to an OpenTelemetry collector, as [OTLP over
+//! HTTP](https://opentelemetry.io/docs/specs/otlp/#otlphttp) in protobuf.
 //!
-//! Whoever has a span hands it over and goes on. Spans that a collector does not take in time are dropped and counted:
-//! nothing waits for them.
+//! Submitting a span never blocks. Spans that the collector does not accept in time are dropped and counted.
 
 mod encode;
 
@@ -29,37 +28,38 @@ use crate::peer::watched::{Watched, warn_if_open};
 
 pub use encode::Sender;
 
-/// Spans that may wait to be sent: some MiB.
+/// The maximum number of queued spans, which take a few MiB.
 const WAITING_MAX: usize = 8_192;
-/// Spans of one request.
+/// The maximum number of spans in one request.
 const REQUEST_MAX: usize = 1_024;
-/// Spans wait so long for others.
+/// How long a span waits for others to share its request.
 const GATHER: Duration = Duration::from_millis(500);
-/// A collector answers within this.
+/// The timeout for the collector's response.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
-/// What could not be sent is tried once more after this.
+/// A failed request is retried once, after this pause.
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
-/// Longest answer that is read, in bytes.
+/// The maximum size of a response that is read, in bytes.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 
-/// Takes spans and sends them from a task of its own, which ends once this is gone and all is sent.
+/// Queues spans, and sends them from a background task. The task ends once the exporter is dropped and the
+/// queue is empty.
 pub struct Exporter {
     waiting: mpsc::Sender<ExportRequest>,
-    /// Some span did not fit, and the log was told.
+    /// Whether a full queue has been logged.
     is_full: AtomicBool,
 }
 
 enum ExportRequest {
     Span(Span),
-    /// Answered once all spans before it are sent or dropped.
+    /// Gets its reply once all earlier spans are sent or dropped.
     Flush(oneshot::Sender<()>),
 }
 
 impl Exporter {
-    /// Begins to send. Within a tokio runtime.
+    /// Starts the background task. It must be called within a tokio runtime.
     ///
     /// # Errors
-    /// A file that is of no use.
+    /// The CA file or the token file is invalid.
     pub fn start(collector: Collector, sender: &Sender) -> Result<Exporter, ConfigProblem> {
         for reason in Dropped::ALL {
             reason.count(0);
@@ -78,7 +78,7 @@ impl Exporter {
         Ok(Exporter { waiting, is_full: AtomicBool::new(false) })
     }
 
-    /// Waits until what was taken is sent, at most so long.
+    /// Waits until the queued spans are sent, for at most the given time.
     pub async fn flush(&self, most: Duration) {
         let (reply, done) = oneshot::channel();
         let _ = timeout(most, async {
@@ -125,24 +125,24 @@ impl Dropped {
     }
 }
 
-/// What became of a request that the collector did not take.
+/// Why a request to the collector failed.
 struct ExportFailure {
     dropped: Dropped,
     cause: String,
-    /// It may be taken later.
+    /// Whether a retry may succeed.
     is_passing: bool,
 }
 
-/// The task that sends.
+/// The background task that sends the spans.
 struct Post {
-    /// With the authorities as their file has them then.
+    /// The client, which is rebuilt when the CA file changes.
     http: Watched<Client>,
     url: Secret<reqwest::Url>,
-    /// The same as it may be shown.
+    /// The collector's address without secrets, for messages.
     place: String,
     headers: Watched<HeaderMap>,
     resource: Resource,
-    /// The last request failed, and the log was told.
+    /// Whether the last request failed, which has then been logged.
     in_trouble: bool,
 }
 
@@ -163,7 +163,8 @@ impl Post {
         let count = spans.len() as u64;
         let body = Bytes::from(encode::request(&self.resource, spans).encode_to_vec());
         let mut outcome = self.post(body.clone()).await;
-        // While it is known to fail, those that wait are not to wait longer.
+        // There is no retry while the collector is known to fail, because it would only delay the queued
+        // spans.
         if !self.in_trouble && outcome.as_ref().is_err_and(|failure| failure.is_passing) {
             sleep(AGAIN_AFTER).await;
             outcome = self.post(body).await;
@@ -200,7 +201,7 @@ impl Post {
         }
     }
 
-    /// Some: so many spans were rejected, and why.
+    /// Sends one request. If the collector rejects only some spans, it returns their number and the reason.
     async fn post(&self, body: Bytes) -> Result<Option<(u64, String)>, ExportFailure> {
         let unreachable = |error: reqwest::Error| ExportFailure {
             dropped: Dropped::Unreachable,
@@ -226,7 +227,7 @@ impl Post {
             }
             text.extend_from_slice(&chunk);
         }
-        // What took the spans and says something else took them all the same.
+        // A successful status counts as accepted, even if the body cannot be decoded.
         let partial =
             ExportTraceServiceResponse::decode(&*text).ok().and_then(|answer| answer.partial_success);
         let rejected = partial.filter(|partial| partial.rejected_spans > 0);
@@ -239,7 +240,7 @@ impl Post {
     }
 }
 
-/// Why no answer came.
+/// Explains why no response arrived.
 fn silence(error: &reqwest::Error) -> String {
     match of_tls(error) {
         _ if error.is_timeout() => "the request timed out".to_owned(),
@@ -251,12 +252,12 @@ fn silence(error: &reqwest::Error) -> String {
     }
 }
 
-/// The statuses that the protocol says to try again.
+/// Returns whether OTLP specifies a retry for this status.
 fn is_passing(status: StatusCode) -> bool {
     [429, 502, 503, 504].contains(&status.as_u16())
 }
 
-/// What may go in one request.
+/// Collects the spans for one request.
 async fn gather(
     first: ExportRequest,
     queue: &mut mpsc::Receiver<ExportRequest>,
@@ -294,7 +295,7 @@ fn certificates(file: &SecurityFile) -> Result<Vec<Certificate>, ConfigProblem> 
     found.iter().map(|one| Certificate::from_der(one).map_err(|error| pem::unfit(file, &error))).collect()
 }
 
-/// What goes with each request, the token as its file has it then.
+/// Returns the headers of each request. The token is read again when its file changes.
 fn headers(collector: &Collector) -> Result<Watched<HeaderMap>, ConfigProblem> {
     let (fixed, token) = (collector.headers.clone(), collector.token.clone());
     token.iter().for_each(warn_if_open);
@@ -326,7 +327,7 @@ fn bearer(file: &SecurityFile) -> Result<HeaderValue, ConfigProblem> {
     Ok(value)
 }
 
-/// The address without what may be secret in it.
+/// Formats the collector's address without the parts that may be secret.
 fn place(url: &reqwest::Url) -> String {
     let port = url.port_or_known_default().unwrap_or_default();
     format!("the collector at {}://{}:{port}", url.scheme(), url.host_str().unwrap_or_default())

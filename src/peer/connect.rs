@@ -1,4 +1,4 @@
-//! Calls other nodes.
+//! Opens authenticated TCP connections to other nodes. This is the real implementation of the port [`Peers`].
 
 use std::io;
 use std::net::SocketAddr;
@@ -15,17 +15,17 @@ use weft_core::link::message::{Hello, Purpose};
 use super::line;
 use super::security::PeerSecurity;
 
-/// Finding the address and connecting to one of its hosts takes at most this.
+/// The timeout for resolving the address and connecting.
 const CONNECT_MAX: Duration = Duration::from_secs(5);
 
-/// Connects over TCP; one serves a whole node.
+/// Connects to other nodes over TCP. A node needs only one of these.
 #[derive(Debug, Clone, Default)]
 pub struct TcpPeers {
     security: PeerSecurity,
 }
 
 impl TcpPeers {
-    /// Connects to nodes that prove what `security` asks for.
+    /// The other nodes must authenticate as `security` requires.
     pub fn new(security: PeerSecurity) -> TcpPeers {
         TcpPeers { security }
     }
@@ -53,7 +53,7 @@ impl Peers for TcpPeers {
     }
 }
 
-/// Tries the host's addresses in turn; the error is the last one's.
+/// Tries the host's addresses in turn, and returns the last error if all fail.
 async fn dial(address: &str) -> io::Result<TcpStream> {
     let mut last = io::Error::new(io::ErrorKind::NotFound, "the host name has no IP address");
     for to in lookup_host(address).await? {
@@ -67,8 +67,8 @@ async fn dial(address: &str) -> io::Result<TcpStream> {
 
 async fn dial_one(to: SocketAddr) -> io::Result<TcpStream> {
     let socket = if to.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    // The link has a keep-alive of its own, which is faster; the kernel's keeps firewalls from
-    // forgetting the connection while this process is stopped.
+    // The link has its own, faster keep-alive. The kernel's keeps firewalls from dropping the connection
+    // while this process is suspended.
     socket.set_keepalive(true)?;
     socket.set_nodelay(true)?;
     socket.connect(to).await

@@ -1,4 +1,5 @@
-//! Listens at the node's peer address and serves each connection in a task of its own.
+//! Accepts connections from other nodes at the peer address. Each connection is authenticated and then served
+//! in a task of its own.
 
 use std::collections::HashMap;
 use std::io;
@@ -18,15 +19,15 @@ use weft_actors::task;
 
 use super::security::{PeerSecurity, SecurityError};
 
-/// Most connections served at once; a deployment has a few for each pair of nodes and channel.
+/// The maximum number of connections at a time. A deployment has a few for each pair of nodes and channel.
 pub const CONNECTIONS_MAX: usize = 4096;
 /// The wait after an accept that failed for want of file descriptors or memory.
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(200);
-/// When the log is told again why connections are refused.
+/// How long it takes before the same cause of a refusal is logged again.
 const REFUSAL_AGAIN_AFTER: Duration = Duration::from_secs(60);
-/// Most refusals that the log is told within that time.
+/// The maximum number of different causes that are logged within that time.
 const REFUSALS_MAX: usize = 100;
-/// How long a stop waits for the connections to be gone.
+/// How long stopping waits for the connections to close.
 const STOP_MAX: Duration = Duration::from_secs(2);
 
 /// The node cannot listen at its peer address.
@@ -50,11 +51,10 @@ pub struct PeerListener {
 }
 
 impl PeerListener {
-    /// Listens at `address`; `key` is where the configuration names it, for example
-    /// `sites.sh.nodes.sh-1.peer`.
+    /// Listens at `address`. `key` is its configuration key, such as `sites.sh.nodes.sh-1.peer`.
     ///
     /// # Errors
-    /// The port is in use, or the address is not this machine's or not an address at all.
+    /// The port is in use, or the address is invalid or not this machine's.
     pub async fn bind(
         address: &str,
         key: &str,
@@ -80,12 +80,12 @@ impl PeerListener {
         Ok(PeerListener { address: local, stopping, hangs_up, task })
     }
 
-    /// Where it listens: the port is known even if 0 was asked for.
+    /// Returns the listening address, with the actual port if port 0 was requested.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Closes every connection and goes on listening: who called asks again.
+    /// Closes every connection and keeps listening, so that the other nodes reconnect.
     pub fn hang_up(&self) {
         self.hangs_up.send_replace(());
     }
@@ -106,7 +106,7 @@ impl Drop for PeerListener {
     }
 }
 
-/// What ends connections from this side.
+/// The signals with which this node closes its connections.
 #[derive(Clone)]
 struct Ends {
     stopping: CancellationToken,
@@ -125,7 +125,7 @@ impl Ends {
 async fn accept_until(listener: TcpListener, server: LinkServer, security: PeerSecurity, mut ends: Ends) {
     let stopping = ends.stopping.clone();
     let peers = metrics::LINK_PEERS.gauge(&[]);
-    // A counter that is there only once it counted hides its first step.
+    // The counters start at zero, so that Prometheus sees their first increase.
     for reason in SecurityError::LABELS {
         metrics::LINK_STRANGERS.counter(&[("reason", reason)]).increment(0);
     }
@@ -137,7 +137,7 @@ async fn accept_until(listener: TcpListener, server: LinkServer, security: PeerS
             () = stopping.cancelled() => break,
             accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
                 Ok((stream, from)) => {
-                    // What was hung up before is no concern of this one.
+                    // An earlier hang-up must not close this new connection.
                     ends.hung_up.mark_unchanged();
                     let (server, security, ended) = (server.clone(), security.clone(), ends.clone().either());
                     let refusals = refusals.clone();
@@ -165,16 +165,17 @@ async fn accept_until(listener: TcpListener, server: LinkServer, security: PeerS
     peers.set(0.0);
 }
 
-/// What the log was told of refusals within the last minute: a node that is refused calls again every second.
+/// The causes of refusals that were logged in the last minute. A refused node retries every second, which
+/// would flood the log.
 #[derive(Default)]
 struct Refusals(Mutex<HashMap<String, Instant>>);
 
 impl Refusals {
-    /// Whether the log has not had this cause within the last minute.
+    /// Returns whether this cause should be logged, because it was not within the last minute.
     fn is_news(&self, cause: &str, now: Instant) -> bool {
         let mut told = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         told.retain(|_, at| now - *at < REFUSAL_AGAIN_AFTER);
-        // Callers have a say in some causes.
+        // The set is limited, because callers can influence the text of some causes.
         let is_news = told.len() < REFUSALS_MAX && !told.contains_key(cause);
         if is_news {
             told.insert(cause.to_owned(), now);

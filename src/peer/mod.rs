@@ -1,13 +1,14 @@
-//! The peer link over TCP.
+//! The TCP transport between nodes, with its authentication. The protocol that runs over it is in
+//! `weft_core::link`.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `listener` | serves other nodes |
-//! | `connect` | calls them |
-//! | `line` | how far away they are |
-//! | `security` | what both sides prove to each other before anything is said |
-//! | `pem` | certificates and keys in files |
-//! | `watched` | files that are read again when they change |
+//! | `listener` | Accepts connections from other nodes. |
+//! | `connect` | Connects to other nodes. |
+//! | `line` | Tells from the round-trip time whether a node is nearby. |
+//! | `security` | Authenticates both sides of a connection. |
+//! | `pem` | Reads certificates and keys from files. |
+//! | `watched` | Reloads files when they change. |
 
 pub mod connect;
 mod line;

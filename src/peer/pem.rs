@@ -1,4 +1,5 @@
-//! Certificates and keys as their files have them, and what is wrong with one that is of no use.
+//! Reads certificates and private keys from PEM files, with errors that name the configuration key and the
+//! fix.
 
 use rustls::RootCertStore;
 use rustls::pki_types::pem::{self, PemObject};
@@ -19,7 +20,7 @@ pub fn certificates(file: &SecurityFile) -> Result<Vec<CertificateDer<'static>>,
     Ok(found)
 }
 
-/// The authorities whose certificates a file has.
+/// Reads the CA certificates in a file.
 ///
 /// # Errors
 /// See [`certificates`].
@@ -48,7 +49,7 @@ fn unreadable(file: &SecurityFile, error: pem::Error) -> ConfigProblem {
     }
 }
 
-/// A file that is there and of no use.
+/// Returns the error for a file that is readable but has invalid contents.
 pub fn unfit(file: &SecurityFile, cause: &dyn std::fmt::Display) -> ConfigProblem {
     let fix = match file.key.rsplit('.').next() {
         Some("ca") => "put the CA certificates into the file, in PEM format",

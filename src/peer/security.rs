@@ -1,11 +1,11 @@
-//! What both sides of a connection prove to each other before anything is said: certificates, the
-//! cluster's token, or both.
+//! Authenticates both sides of a connection between nodes before any message is exchanged, with certificates,
+//! the cluster's token, or both.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `secrets` | the files of token and certificates, read again when they change |
-//! | `tls` | mutual TLS, and what is wrong with a certificate |
-//! | `token` | the proof of the cluster's token |
+//! | `secrets` | Loads the token and the certificates, and reloads them when they change. |
+//! | `tls` | Mutual TLS, and the explanations of certificate errors. |
+//! | `token` | The challenge and response that prove knowledge of the cluster's token. |
 
 mod secrets;
 mod tls;
@@ -32,17 +32,17 @@ use crate::config::{ConfigError, ConfigProblem, Deployment, SecurityFiles};
 use secrets::Secrets;
 use tls::TlsFault;
 
-/// Both sides must have proven themselves within this.
+/// The timeout for authentication.
 const PROOF_MAX: Duration = Duration::from_secs(5);
 
-/// A stream whose other end is known, as far as the configuration asks for it.
+/// A stream whose other end has been authenticated as the configuration requires.
 pub type SecureStream = Box<dyn ByteStream>;
 
-/// Bytes both ways.
+/// A bidirectional stream of bytes.
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for S {}
 
-/// Why a connection ends before anything was said. Displayed, each is a line about the other node.
+/// Why a connection failed before or during authentication. Each message is one line about the other node.
 #[derive(Debug, thiserror::Error)]
 pub enum SecurityError {
     #[error("the connection was closed before the nodes had authenticated each other")]
@@ -59,16 +59,16 @@ pub enum SecurityError {
     Stranger,
     #[error(transparent)]
     Refused(#[from] HandshakeRefusal),
-    /// The other node's words.
+    /// The reason that the other node gave for its refusal.
     #[error("{0}")]
     Told(String),
 }
 
 impl SecurityError {
-    /// All reasons that metrics have.
+    /// All values of the metric's label `reason`.
     pub(super) const LABELS: [&str; 3] = ["silent", "tls", "token"];
 
-    /// The reason as metrics have it.
+    /// Returns the value of the metric's label `reason`.
     pub(super) fn label(&self) -> &'static str {
         match self {
             SecurityError::Closed | SecurityError::Io(_) | SecurityError::Silent => "silent",
@@ -102,8 +102,8 @@ impl From<SecurityError> for PeerError {
     }
 }
 
-/// What this node proves, and wants proven, on every connection with another. Cheap to clone. The default
-/// asks for nothing, as is right between loopback addresses.
+/// The credentials that this node presents and requires on every connection with another node. It is cheap to
+/// clone. The default requires none, which is suitable between loopback addresses.
 #[derive(Clone, Default)]
 pub struct PeerSecurity {
     watched: Option<Arc<Watched<Secrets>>>,
@@ -119,13 +119,13 @@ impl PeerSecurity {
     /// Reads the files that the configuration names.
     ///
     /// # Errors
-    /// The first that is missing or of no use, with its key and what to do.
+    /// A file is missing or invalid. The error names its key and the fix.
     pub fn open(deployment: &Deployment) -> Result<PeerSecurity, ConfigError> {
         let files = deployment.security_files()?;
         PeerSecurity::read(files).map_err(|problem| ConfigError { file: deployment.file.clone(), problem })
     }
 
-    /// The same for these files.
+    /// Reads these files.
     ///
     /// # Errors
     /// See [`PeerSecurity::open`].
@@ -136,13 +136,13 @@ impl PeerSecurity {
         Ok(PeerSecurity { watched: Some(Arc::new(secrets::watch(files)?)) })
     }
 
-    /// Whether nodes prove anything to each other.
+    /// Returns whether nodes authenticate each other.
     pub fn is_some(&self) -> bool {
         self.watched.is_some()
     }
 
-    /// Keys for what nodes say beside connections, from the tokens as their file has them now, the own one
-    /// first; none without a token.
+    /// Derives keys for messages outside connections, such as gossip, from the current tokens. The key of
+    /// this node's own token comes first. The list is empty without a token.
     pub fn keys(&self, purpose: &str) -> Vec<[u8; 32]> {
         self.secrets().tokens.iter().flat_map(ClusterTokens::iter).map(|token| token.key(purpose)).collect()
     }
@@ -151,10 +151,11 @@ impl PeerSecurity {
         self.watched.as_ref().map_or_else(Arc::default, |watched| watched.get())
     }
 
-    /// The calling side: `address` is what was called, `hello` what will be said.
+    /// Authenticates as the client. `address` is the address that was dialled, and `hello` is the first
+    /// message that will be sent.
     ///
     /// # Errors
-    /// The other node did not prove what it must, or refused this one.
+    /// The other node failed to authenticate, or refused this node.
     pub async fn call(
         &self,
         stream: TcpStream,
@@ -175,7 +176,7 @@ impl PeerSecurity {
         timeout(PROOF_MAX, proving).await.unwrap_or(Err(SecurityError::Silent))
     }
 
-    /// The side that was called. The other is told in one line what stands against it.
+    /// Authenticates as the server. A refused client is sent the reason in one line.
     ///
     /// # Errors
     /// See [`PeerSecurity::call`].
@@ -202,7 +203,7 @@ impl PeerSecurity {
                     SecurityError::Token(_) | SecurityError::Refused(_) => {
                         tell(stream, &error.to_string()).await
                     }
-                    // Whoever it is learns no more than that.
+                    // An unknown caller must not learn any more than this.
                     SecurityError::Stranger => tell(stream, &TokensDiffer.to_string()).await,
                     _ => {}
                 }

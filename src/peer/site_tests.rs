@@ -1,4 +1,4 @@
-//! The group of a site over real sockets, with its logs on disk.
+//! Tests a site's Raft group over real sockets, with its logs on disk.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -77,7 +77,8 @@ async fn start(node: &Member, members: &[Member], folder: &Path, answers: &Later
     group
 }
 
-/// The leader that all follow and that is not this one; within a minute, as the machine may be busy.
+/// Waits until all nodes follow one leader other than `gone`. It allows a minute, because the machine may be
+/// busy.
 async fn leader_but(gone: &str, groups: &BTreeMap<String, (PeerListener, Group)>) -> String {
     let began = Instant::now();
     loop {

@@ -1,4 +1,5 @@
-//! What files hold, read again when they change.
+//! Caches a value that is loaded from files, such as certificates and tokens, and reloads it when the files
+//! change. They can therefore be renewed without a restart.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -8,10 +9,11 @@ use crate::config::{ConfigProblem, SecurityFile};
 
 type Reload<T> = Box<dyn Fn() -> Result<T, ConfigProblem> + Send + Sync>;
 
-/// Files that are looked at for each connection. They are few, small and local, and so are connections.
+/// A value loaded from files. The files are checked for each connection, which is cheap because they are few,
+/// small and local, and connections are rare.
 pub struct Watched<T> {
     files: Vec<SecurityFile>,
-    /// The keys that name them, for the log.
+    /// The configuration keys of the files, for the log.
     keys: &'static str,
     read: Reload<T>,
     held: Mutex<WatchedContent<T>>,
@@ -22,14 +24,15 @@ struct WatchedContent<T> {
     content: Arc<T>,
 }
 
-/// Changes whenever a file does, and when another takes its place; None: it cannot be looked at.
+/// The metadata that changes whenever a file is modified or replaced. It is `None` if the file cannot be
+/// inspected.
 type Stamp = Option<[i64; 6]>;
 
 impl<T> Watched<T> {
-    /// `read` makes of the files what they are for.
+    /// Loads the value with `read`, which is called again after each change.
     ///
     /// # Errors
-    /// The first file that is of no use.
+    /// A file is missing or invalid.
     pub fn open(
         keys: &'static str,
         files: Vec<SecurityFile>,
@@ -39,10 +42,10 @@ impl<T> Watched<T> {
         Ok(Watched { files, keys, read: Box::new(read), held: Mutex::new(held) })
     }
 
-    /// What the files hold now. Where they are of no use, such as a new certificate whose key is still to
-    /// come, what they held before goes on, and the log says so once.
+    /// Returns the current value. If the changed files are invalid, such as a new certificate whose key is
+    /// not there yet, it keeps the previous value and logs that once.
     pub fn get(&self) -> Arc<T> {
-        // Looked at before they are read: a change in between is seen the next time.
+        // The metadata is taken before the files are read, so that a change in between is noticed next time.
         let stamps = stamps(&self.files);
         let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
         if held.stamps != stamps {
@@ -70,7 +73,7 @@ fn stamps(files: &[SecurityFile]) -> Vec<Stamp> {
     files.iter().map(stamp).collect()
 }
 
-/// Tells the log of a secret that anybody on the machine can read.
+/// Logs a warning if every user of the machine can read the secret file.
 pub fn warn_if_open(file: &SecurityFile) {
     const READ_BY_OTHERS: u32 = 0o004;
     if fs::metadata(&file.path).is_ok_and(|now| now.mode() & READ_BY_OTHERS != 0) {

@@ -1,4 +1,5 @@
-//! What `weft uninstall` prints: where native replication can go on from.
+//! The report that `weft uninstall` prints. It has the binlog positions from which native replication can
+//! continue.
 
 use weft_core::lines::Lines;
 use weft_core::mark::runs::AppliedSet;
@@ -7,15 +8,15 @@ use weft_core::scn::Scn;
 
 use weft_mysql::dialect::Dialect;
 
-/// An instance that Weft leaves.
+/// The report for one instance.
 #[derive(Debug, Clone, PartialEq)]
 pub struct UninstallReport {
     pub address: String,
-    /// What the instance understands: native replication there is set up in its words.
+    /// The instance's SQL dialect, in which the statements for native replication are worded.
     pub dialect: Dialect,
-    /// The schema `weft` is there.
+    /// Whether the schema `weft` exists.
     pub installed: bool,
-    /// File, position and GTIDs of the instance's own binlog; None while it is off.
+    /// The file, position and GTIDs of the instance's own binlog, or `None` if binary logging is off.
     pub position: Option<(String, u64, String)>,
     pub inbound: Vec<Inbound>,
 }
@@ -27,12 +28,12 @@ pub struct Inbound {
     /// Full name of the instance that the channel reads from.
     pub source: String,
     pub applied: AppliedSet,
-    /// Of all shards, as they stand in the marks.
+    /// The applied ranges of all shards, as stored in their marks.
     pub runs: Vec<ScnRange>,
 }
 
 impl Inbound {
-    /// Joins the mark of another shard.
+    /// Merges in the mark of another shard.
     pub(super) fn add(&mut self, mark: Mark) {
         self.runs.extend(mark.runs);
         let watermark = self.applied.watermark().max(mark.watermark);
@@ -92,10 +93,10 @@ impl Inbound {
     }
 }
 
-/// The place in the source's binlog, in the words of the statement that makes the instance its replica.
-/// SCNs hold the file's number; its base name is the source's setting `log_bin`.
+/// Formats a position in the source's binlog as options of the statement that sets up replication. An SCN has
+/// only the file's number. The base name is the source's setting `log_bin`.
 fn place(dialect: Dialect, scn: Scn) -> String {
-    // So it is behind a failover of the source, and in a mark that claims nothing.
+    // This happens after a failover of the source, and in a mark that covers nothing yet.
     if scn == scn.epoch_start() {
         return "which is not in a binlog file (use the position that weft uninstall prints for the source)"
             .to_owned();

@@ -1,4 +1,5 @@
-//! Compares a channel's tables one stretch of rows at a time. Tables have their names at the channel's first instance.
+//! Compares a channel's tables across instances, one range of rows (a stretch) at a time. Tables are named as
+//! at the channel's first instance.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -89,12 +90,14 @@ impl Comparer<'_> {
             rounds.walk.different +=
                 self.differing(scope, async |mender| mender.mend(&suspects).await).await?;
         }
-        // Only now: if the suspects could not be judged, the same stretch must be compared again.
+        // The cursor advances only now, so that the stretch is compared again if the suspects could not be
+        // checked.
         (rounds.walk.rows, rounds.cursor) = (cursor.rows / others as u64, cursor);
         Ok(if rounds.cursor.done >= others { StretchEnd::LastRows(lacking) } else { StretchEnd::MoreRows })
     }
 
-    /// How many of the keys that `look` names differ at the primaries, once none of their changes is in flight.
+    /// Returns how many of the keys that `look` selects differ at the primaries, once none of their changes
+    /// is in flight.
     pub async fn differing(
         &self,
         scope: TableScope,

@@ -1,4 +1,6 @@
-//! The marks of one instance, as the node that serves it knows them. `weft.unverified` there has the truth.
+//! Tracks which tables of one instance are marked as unverified or as different. The marks are stored in the
+//! instance's table `weft.unverified`, and the serving node keeps a copy to schedule comparisons. They are
+//! unrelated to the marks in `weft.mark`.
 
 mod shown;
 
@@ -21,16 +23,17 @@ use crate::config::Deployment;
 use crate::repair::findings;
 use crate::repair::sites::ComparisonResult;
 
-/// Directions and captures store their marks themselves, also those of a node that is about to be replaced.
+/// The table is polled, because directions and captures write to it directly, including those of a node that
+/// is about to be replaced.
 const READ_EVERY: Duration = Duration::from_secs(2);
 
 pub struct InstanceMarks {
     pub instance: String,
     pub store: DoubtStore,
-    /// By name, the channels from or to the instance.
+    /// The channels from or to the instance, by name.
     pub channels: BTreeMap<String, ChannelMarks>,
     servers: Arc<Servers>,
-    /// Keeps an older reading from replacing a newer one.
+    /// Keeps an older result from replacing a newer one.
     reading: Mutex<()>,
 }
 
@@ -45,7 +48,8 @@ pub struct ChannelMarks {
 }
 
 impl ChannelMarks {
-    /// A server that ignores case lists and logs names in lower case.
+    /// Returns whether the mark concerns this channel. A server that ignores case lists and logs names in
+    /// lower case.
     fn covers(&self, mark: &StoredDoubt) -> bool {
         mark.table.as_ref().is_none_or(|table| {
             table.is_schema() || self.tables.chooses(table) || self.tables.in_lower_case().chooses(table)
@@ -87,11 +91,11 @@ impl InstanceMarks {
         }
     }
 
-    /// Brings the agendas up to date. Marks of a channel or table that the configuration no longer has stay stored,
-    /// and count again if it returns.
+    /// Reads the marks, and updates each channel's schedule. Marks of a channel or table that the
+    /// configuration no longer has stay stored, and count again if it returns.
     ///
     /// # Errors
-    /// Here and below: the database does not answer, or refuses.
+    /// The database does not respond, or rejects a statement. The same applies to the other methods.
     pub async fn read(&self) -> Result<(), SourceError> {
         let _reading = self.reading.lock().await;
         let marks = self.store.read().await?;
@@ -116,8 +120,9 @@ impl InstanceMarks {
         self.store.clear(mark).await
     }
 
-    /// Takes note of what a comparison found in a table. Only a comparison of the [resolver](super::resolver) clears a
-    /// doubt, as only it waits for the doubtful change first. So other findings merely bring its next try forward.
+    /// Records the result of comparing a table. Only the [resolver](super::resolver) clears an unverified
+    /// table's mark, because only it first waits for the change in question. Other results merely make it
+    /// retry sooner.
     pub async fn take(
         &self,
         channel: &str,
@@ -167,7 +172,7 @@ impl InstanceMarks {
     }
 }
 
-/// Shows nothing more once another node serves the instance.
+/// Clears the status and the metrics when this node stops serving the instance.
 struct Forgets<'a>(&'a InstanceMarks);
 
 impl Drop for Forgets<'_> {

@@ -1,22 +1,23 @@
-//! Comparisons that Weft makes without being asked.
+//! Compares tables across sites automatically, in the background. There are two kinds of such comparisons.
 //!
-//! **Continuous comparison** (`verify`): the node that applies a channel's first direction compares its tables round
-//! after round, and keeps its progress in that target. The pace is [`weft_core::verify::round`]'s.
+//! **Continuous comparison** (`verify`): the node that applies a channel's first direction compares its
+//! tables round after round, and stores its progress in that target. [`weft_core::verify::round`] sets the
+//! pace.
 //!
-//! **Marked tables** ([`weft_core::unverified`]): the node that serves an instance compares the tables that are marked
-//! there as unverified or as different, until they are equal.
+//! **Marked tables** ([`weft_core::unverified`]): the node that serves an instance compares the tables that
+//! are marked there as unverified or as different, until they are equal.
 //!
-//! Both ask what a repair without `--apply` asks, so all instances that share a table take part, and a change that is
-//! still in flight is no difference.
+//! Both work like a repair without `--apply`. All instances that share a table take part, and a change that
+//! is still in flight does not count as a difference.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `comparer` | compares the next part of a table |
-//! | `watcher` | the rounds of continuous comparison |
-//! | `report` | what is shown of those rounds |
-//! | `marks` | the marks of one instance, and what is shown of them |
-//! | `orphans` | settles the rows that arrived without their parents |
-//! | `resolver` | compares marked tables and clears their marks |
+//! | `comparer` | Compares the next part of a table. |
+//! | `watcher` | Runs the rounds of continuous comparison. |
+//! | `report` | Reports on those rounds. |
+//! | `marks` | Tracks and reports the marked tables of one instance. |
+//! | `orphans` | Handles rows that arrived without their parent rows. |
+//! | `resolver` | Compares marked tables, and clears their marks. |
 
 pub mod comparer;
 pub mod marks;

@@ -1,4 +1,6 @@
-//! Settles the [orphans](weft_core::cascade::settle) that one two-way channel has recorded at one instance.
+//! Works through the [orphans](weft_core::cascade::settle), which are rows without a parent row, that one
+//! two-way channel has recorded at one instance. Once the changes in flight have arrived, it applies the
+//! foreign key's action to each row, repairs it, or raises an alert.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -25,7 +27,7 @@ use crate::verify::session::finds_row;
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 const REST_MAX: Duration = Duration::from_secs(10);
-/// For one page of records. A connection can die without a word.
+/// The timeout for one page of records, because a connection can die silently.
 const PAGE_MAX: Duration = Duration::from_secs(600);
 
 #[derive(Debug, thiserror::Error)]
@@ -44,7 +46,7 @@ pub struct OrphanSettler<'a> {
     pub comparer: Comparer<'a>,
     pub instance: &'a str,
     pub servers: &'a Servers,
-    /// Of the channel's direction into the instance.
+    /// The target of the channel's direction into the instance.
     pub target: &'a dyn Target,
 }
 
@@ -56,7 +58,7 @@ impl OrphanSettler<'_> {
         loop {
             let graph = self.target.cascades();
             if graph.is_empty() || graph.is_dormant() {
-                // Its foreign keys may have been dropped.
+                // The channel's foreign keys may have been dropped.
                 if log.take().is_some() {
                     self.measure(0);
                 }
@@ -66,7 +68,7 @@ impl OrphanSettler<'_> {
             }
             let page = timeout(PAGE_MAX, self.page(&mut log, (after, &mut room_left), &graph)).await;
             after = page.unwrap_or(Err(SettlingError::TimedOut)).unwrap_or_else(|error| {
-                // The status shows a site or a server that is away.
+                // An unreachable site or server is already shown in the status.
                 let is_shown =
                     matches!(error, SettlingError::Connect(_) | SettlingError::Sites(RepairError::Away(_)));
                 if !is_shown && std::mem::replace(&mut reported, error.to_string()) != reported {
@@ -77,7 +79,8 @@ impl OrphanSettler<'_> {
                 0
             });
             if after == 0 {
-                // Many records that stay must not keep the server busy.
+                // The pause grows with the work, so that many unresolvable records do not keep the server
+                // busy.
                 sleep(began.elapsed().clamp(LOOK_EVERY, REST_MAX)).await;
                 began = Instant::now();
             }
@@ -146,7 +149,8 @@ impl OrphanSettler<'_> {
         Duration::from_micros(room_renewal_us(window.as_micros() as u64))
     }
 
-    /// Whether the record waits for the barriers. If so, `scopes` has those of its tables.
+    /// Returns whether the record must wait for the barriers. If so, the scopes of its tables are added to
+    /// `scopes`.
     async fn sort_out(
         &self,
         log: &mut OrphanLog,
@@ -189,7 +193,8 @@ impl OrphanSettler<'_> {
         Ok(false)
     }
 
-    /// Raises the alert for records whose error may last, so that the others go on. All are tried again in the next round.
+    /// Raises the alert for records whose error may be permanent, so that the others can proceed. All are
+    /// retried in the next round.
     async fn give_up(
         &self,
         log: &mut OrphanLog,
@@ -256,7 +261,8 @@ impl OrphanSettler<'_> {
         Ok(false)
     }
 
-    /// Where versions do not tell, this instance is right: it has the row and its parent.
+    /// Repairs the rows if they differ. If their versions do not decide, this instance wins, because it has
+    /// the row and its parent.
     async fn restate_if_different(
         &self,
         table: &TableName,
@@ -286,7 +292,7 @@ impl OrphanSettler<'_> {
     }
 }
 
-/// Shows nothing more once another node serves the instance.
+/// Resets the metric when this node stops serving the instance.
 impl Drop for OrphanSettler<'_> {
     fn drop(&mut self) {
         if !self.target.cascades().is_empty() {

@@ -1,4 +1,4 @@
-//! What is shown of the comparing that never ends: in the status, by table, and in the metrics.
+//! Reports the progress and results of continuous comparison, in the status, per table, and in the metrics.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use weft_core::verify::round::{RoundLimits, TableRounds, forecast};
 /// The tables of a channel by their names at its first instance, each with the server's estimate of its rows.
 pub type WatchedTables = BTreeMap<TableName, (TableRounds, u64)>;
 
-/// What a channel's watcher knows; nothing at a node where none runs.
+/// The results of a channel's continuous comparison. It is empty on a node that does not run it.
 #[derive(Debug, Clone, Default)]
 pub struct WatchReport {
     pub status: Option<VerifyStatus>,
@@ -34,7 +34,7 @@ pub struct WatchedTable {
 }
 
 impl WatchReport {
-    /// `problem`: why the walk stands still.
+    /// `problem` says why the comparison is stalled, if it is.
     pub fn of(
         channel: &str,
         limits: RoundLimits,
@@ -67,7 +67,8 @@ impl WatchReport {
         WatchReport { status: Some(status), tables: tables.iter().map(shown).collect() }
     }
 
-    /// In the place of `before`: what this does not have is NaN, so that nothing stale is alerted of.
+    /// Sets the metrics, replacing those of `before`. Values that this report lacks become NaN, so that stale
+    /// ones raise no alert.
     pub fn measure(&self, before: &WatchReport, channel: &str, limits: RoundLimits) {
         let seconds = |ms: Option<u64>| ms.map_or(f64::NAN, |ms| ms as f64 / 1e3);
         let show = |table: &WatchedTable, equal_s: f64, different: f64| {

@@ -1,7 +1,9 @@
-//! Compares the marked tables of one channel at one instance, and clears the marks of those that are equal.
+//! Compares the tables of one channel that are marked as unverified or different at one instance, and clears
+//! the marks of those that are equal.
 //!
-//! A comparison reads the marks first, and then waits until everything that was committed anywhere has been applied
-//! everywhere. So it sees the effect of the doubtful change, which was committed at its source before it was marked.
+//! A comparison reads the marks first, and then waits until everything that was committed anywhere has been
+//! applied everywhere. So it sees the effect of the change that caused a mark, which was committed at its
+//! source before the mark was stored.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -38,7 +40,7 @@ pub struct Resolver<'a> {
 }
 
 struct RunningComparison {
-    /// As they were read before it began. It clears only these.
+    /// The marks that were read before the comparison began. It clears only these.
     marks: Vec<StoredDoubt>,
     progress: TableRounds,
 }
@@ -83,7 +85,7 @@ impl<'a> Resolver<'a> {
     async fn take_turn(&mut self, subject: &Subject) {
         let marks = self.own.agenda.update(|agenda| agenda.marks_of(subject).to_vec());
         if marks.iter().any(|mark| mark.channel.is_none()) {
-            // It is about to be replaced by a mark for each channel.
+            // A mark for the whole instance is about to be replaced by one for each channel.
             return self.schedule(|agenda| agenda.retry(subject, self.now(), None));
         }
         let running = self.running.remove(subject);

@@ -1,4 +1,5 @@
-//! Continuous comparison: table after table, one stretch at a time, with a rest after each.
+//! Runs the continuous comparison of one channel. It compares table after table, one range of rows at a time,
+//! and pauses after each range to limit the load.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -25,10 +26,11 @@ use crate::verify::VerifyError;
 const AGAIN_AFTER: Duration = Duration::from_secs(5);
 /// A table whose queries fail this often in a row is left out of the round.
 const FAILURES_MAX: u32 = 3;
-/// Rows that were in conflict are the likeliest to differ: this many are checked, this often.
+/// Rows that were in conflict are the likeliest to differ, so up to this many are checked every
+/// [`MET_EVERY`].
 const MET_ROWS_MAX: usize = 1_000;
 const MET_EVERY: Duration = Duration::from_secs(20);
-/// The longest rest: a query that hung for a long time was no load.
+/// The longest pause. A query that hung for a long time caused no load, and must not cause a long pause.
 const REST_MAX: Duration = Duration::from_secs(600);
 /// How often a rest is interrupted to take over what other comparisons have found.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -44,10 +46,10 @@ pub struct Watcher<'a> {
     pub shown: &'a Board<WatchReport>,
 }
 
-/// What one run of a watcher knows.
+/// The state of a running continuous comparison.
 struct Walk {
     tables: WatchedTables,
-    /// The newest row of the conflict log that was looked at, and when to look again.
+    /// The id of the newest checked row of the conflict log, and when to check again.
     met: (u64, Instant),
     /// No table is read before this time.
     begins: Instant,
@@ -57,7 +59,7 @@ struct Walk {
     failures: u32,
 }
 
-/// Shows nothing any more, however the watcher ends.
+/// Clears the status and the metrics when the comparison ends for any reason.
 struct Shows<'a>(&'a Watcher<'a>);
 
 impl Drop for Shows<'_> {
@@ -142,7 +144,7 @@ impl Watcher<'_> {
         self.require_no_copy()?;
         let mut rounds = walk.tables[table].0.clone();
         let (before, began) = (rounds.walk, Instant::now());
-        // What is changed at a primary without a log never gets to its replicas, so each second round reads primaries.
+        // Unlogged changes at a primary never reach its replicas, so every second round reads the primaries.
         let options = StretchOptions { prefers_replicas: round % 2 == 1, checks_all_columns: true };
         let compared = self.comparer.stretch(table, &mut rounds, options).await;
         rounds.is_left_out = compared.is_err();
@@ -218,7 +220,7 @@ impl Watcher<'_> {
         for (table, rows) in by_table {
             let Some((rounds, _)) = walk.tables.get_mut(&table) else { continue };
             let Ok(scope) = self.comparer.scope(&table) else { continue };
-            // What keeps the table from being compared shows when its turn comes.
+            // An error is ignored, because it is reported when the table's turn comes.
             let count = self
                 .comparer
                 .differing(scope, async |mender| mender.mend_rows(&rows).await)

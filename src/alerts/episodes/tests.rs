@@ -1,4 +1,5 @@
-//! Three sites of three nodes, second by second.
+//! Tests of when alerts fire and who sends them, on a model of three sites with three nodes each that runs in
+//! steps of one second.
 
 use super::*;
 
@@ -13,7 +14,7 @@ struct ModelNode {
 
 struct ModelSites {
     nodes: Vec<ModelNode>,
-    /// Two sites that do not hear each other.
+    /// Two sites that cannot reach each other.
     cut: [&'static str; 2],
     second: u64,
     recipients: Vec<Addressee>,
@@ -38,7 +39,7 @@ impl ModelSites {
         sites
     }
 
-    /// Of the nodes whose ids begin so.
+    /// Changes the nodes whose ids start with `ids`.
     fn change(&mut self, ids: &str, change: impl Fn(&mut ModelNode)) {
         self.nodes.iter_mut().filter(|node| node.said.node.starts_with(ids)).for_each(change);
     }
@@ -56,7 +57,7 @@ impl ModelSites {
         self.change(node, |node| node.symptoms = vec![Symptom { alert: alert.clone(), health, value: 1.0 }]);
     }
 
-    /// What the receiver gets meanwhile.
+    /// Runs the model, and returns the notifications that arrive meanwhile.
     fn run(&mut self, seconds: u64) -> Vec<String> {
         let (sites, mut got) = (["bj", "gz", "sh"].map(str::to_owned).into(), Vec::new());
         for _ in 0..seconds {

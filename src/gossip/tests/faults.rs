@@ -1,4 +1,4 @@
-//! What a network and its people do to datagrams, and what machines do to nodes.
+//! Tests of gossip under faults: lost and forged datagrams, partitions, and killed or paused nodes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::gossip::{Gossip, GossipConfig};
 
 const ALL: [&str; 6] = ["n1", "n2", "n3", "n4", "n5", "n6"];
 
-/// Watches for so long that every node sees all six alive.
+/// Checks for the given time that every node sees all six as alive.
 async fn nobody_is_missed(nodes: &[Gossip], time: Duration) {
     let watch = nodes.iter().map(|node| async {
         let mut members = node.members();
@@ -138,7 +138,7 @@ async fn garbage_changes_nothing() {
         loop {
             let mut bytes = vec![0; chance.random_range(0..3000)];
             chance.fill(&mut bytes[..]);
-            // Half of it looks like this release's.
+            // Half of the garbage starts with the current version byte.
             bytes.iter_mut().take(1).filter(|byte| **byte % 2 == 0).for_each(|byte| *byte = 1);
             net.post(at(99), at(chance.random_range(1..=6)), &bytes);
             tokio::time::sleep(Duration::from_millis(2)).await;
@@ -159,7 +159,7 @@ async fn a_recording_of_dead_nodes_does_not_make_them_look_alive() {
     tokio::time::sleep(Duration::from_secs(5)).await;
     let recorded = net.recorded();
     drop(nodes);
-    // It has no memory of what was said before, and nobody to ask.
+    // The new node has no memory of earlier messages, and no live node to ask.
     let alone = start(&net, GossipConfig { generation: 2, ..config(2, &[1, 3]) });
     until(&alone, "there", |members| alive(members) == ["n2"]).await;
     for (from, to, bytes) in &recorded {

@@ -1,4 +1,5 @@
-//! Whole nodes on a network in memory, in time that passes as fast as they think; and on real sockets.
+//! Tests of gossip between several nodes. Most use an in-memory network and tokio's paused clock, and some
+//! use real sockets.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -109,7 +110,7 @@ async fn what_a_node_says_reaches_all_and_what_it_takes_back_is_gone() {
     }
 }
 
-/// More than one message of chitchat's takes.
+/// The state is larger than one chitchat message.
 #[tokio::test(start_paused = true)]
 async fn a_newcomer_learns_all_of_much() {
     let net = Net::new(3);

@@ -1,4 +1,5 @@
-//! A network in memory that delays, loses, repeats and reorders datagrams, by chance from a seed.
+//! An in-memory network for tests. It delays, loses, duplicates and reorders datagrams at random, from a
+//! seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -23,11 +24,11 @@ struct State {
     chance: StdRng,
     inboxes: BTreeMap<SocketAddr, mpsc::UnboundedSender<Datagram>>,
     lost_percent: u32,
-    /// From, to.
+    /// The blocked links, as pairs of sender and receiver.
     cut: BTreeSet<(SocketAddr, SocketAddr)>,
-    /// What hosts that stand still are sent meanwhile, and what they send.
+    /// The datagrams from and to each paused host, which are delivered when it resumes.
     still: BTreeMap<SocketAddr, Vec<(SocketAddr, Datagram)>>,
-    /// From, to, bytes of all that was sent; None: nobody records.
+    /// The sender, receiver and bytes of every datagram, while recording is on.
     recorded: Option<Vec<(SocketAddr, SocketAddr, Vec<u8>)>>,
 }
 
@@ -47,14 +48,14 @@ impl Net {
         self.0.lock().expect("no test panics with the lock")
     }
 
-    /// Takes an address; who had it before hears nothing more.
+    /// Binds an address. Its previous owner receives nothing more.
     pub(super) fn host(&self, address: SocketAddr) -> Arc<Host> {
         let (inbox, received) = mpsc::unbounded_channel();
         self.state().inboxes.insert(address, inbox);
         Arc::new(Host { net: self.clone(), address, received: AsyncMutex::new(received) })
     }
 
-    /// From now on so many of a hundred datagrams are lost, and as many are repeated.
+    /// From now on, this percentage of datagrams is lost, and the same percentage is duplicated.
     pub(super) fn lose(&self, percent: u32) {
         self.state().lost_percent = percent;
     }
@@ -78,7 +79,7 @@ impl Net {
         self.state().cut.clear();
     }
 
-    /// The host does nothing for a while, as if its process was not let run.
+    /// Pauses the host for a while, as if its process were not scheduled.
     pub(super) async fn stand_still(&self, host: SocketAddr, time: Duration) {
         self.state().still.insert(host, Vec::new());
         tokio::time::sleep(time).await;

@@ -1,4 +1,4 @@
-//! The same over UDP on loopback addresses.
+//! Tests of gossip over real UDP sockets on loopback addresses.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Instant;
@@ -19,7 +19,7 @@ fn over_udp(n: u16, listen: SocketAddr, host: &str, seeds: &[String]) -> Gossip 
     Gossip::start(GossipConfig { listen, seeds: seeds.to_vec(), ..config }).expect("a free port")
 }
 
-/// Six nodes; with `--nocapture` it says what was measured.
+/// With `--nocapture`, this prints the measured times.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn six_nodes_find_each_other_and_miss_the_one_that_is_killed() {
     let listen: Vec<SocketAddr> = (0..6).map(|_| free(Ipv4Addr::LOCALHOST.into())).collect();
@@ -45,7 +45,7 @@ async fn six_nodes_find_each_other_and_miss_the_one_that_is_killed() {
 
 #[tokio::test]
 async fn nodes_are_found_by_name_and_by_both_kinds_of_addresses() {
-    // One listens at all addresses of both kinds.
+    // One node listens on all IPv4 and IPv6 addresses.
     let wide = free(Ipv6Addr::UNSPECIFIED.into());
     let (four, six) = (free(Ipv4Addr::LOCALHOST.into()), free(Ipv6Addr::LOCALHOST.into()));
     let seed = |host: &str| [format!("{host}:{}", wide.port())];

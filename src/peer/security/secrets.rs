@@ -1,4 +1,5 @@
-//! Token and certificates as their files have them now: renewed ones hold for the next connection.
+//! Loads the cluster's token and the node's certificates from their files. Changed files take effect with the
+//! next connection.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -10,20 +11,20 @@ use super::tls::TlsSides;
 use crate::config::{ConfigProblem, SecurityFile, SecurityFiles};
 use crate::peer::watched::{Watched, warn_if_open};
 
-/// Longest token file in bytes; more is not a token.
+/// How many bytes of a token file are read at most.
 const TOKEN_FILE_BYTES_MAX: u64 = 64 << 10;
 
-/// What one connection needs.
+/// The credentials for one connection.
 #[derive(Default)]
 pub(super) struct Secrets {
     pub tokens: Option<ClusterTokens>,
     pub tls: Option<TlsSides>,
 }
 
-/// Reads what the files hold, again whenever they change.
+/// Loads the files, and reloads them whenever they change.
 ///
 /// # Errors
-/// The first file that is of no use.
+/// A file is missing or invalid.
 pub(super) fn watch(files: SecurityFiles) -> Result<Watched<Secrets>, ConfigProblem> {
     let tls = files.tls.iter().flat_map(|tls| [&tls.ca, &tls.cert, &tls.key]);
     let all: Vec<SecurityFile> = files.token.iter().chain(tls).cloned().collect();

@@ -1,4 +1,4 @@
-//! Mutual TLS between nodes: each shows a certificate that an authority of the other has signed.
+//! Mutual TLS between nodes. Each node presents a certificate that is signed by a CA which the other trusts.
 
 use std::io;
 use std::sync::Arc;
@@ -20,12 +20,12 @@ use crate::peer::pem;
 
 /// First byte of a TLS connection: a record of the handshake (RFC 8446, 5.1).
 const HANDSHAKE: u8 = 22;
-/// What the side that was called says once it has taken the other's certificate.
+/// The byte that the server sends once it has accepted the client's certificate.
 const TAKEN: u8 = 1;
-/// Names the value that only both ends of a connection know (RFC 5705).
+/// The label for exporting a secret that only the two ends of a connection know (RFC 5705).
 const BINDING_LABEL: &[u8] = b"EXPORTER-weft-token";
 
-/// What is wrong between the certificates of two nodes, said of the other one.
+/// A TLS problem between two nodes, worded as a statement about the other node.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum TlsFault {
     #[error("the other node does not use TLS; set [tls] on both nodes")]
@@ -60,7 +60,7 @@ pub enum TlsFault {
 }
 
 impl TlsFault {
-    /// The fault that an error of a TLS stream carries.
+    /// Extracts the TLS problem from an I/O error of a TLS stream.
     pub(super) fn within(error: &io::Error) -> Option<TlsFault> {
         of_tls(error).map(TlsFault::of)
     }
@@ -92,7 +92,7 @@ impl TlsFault {
 
     fn of_certificate(error: &CertificateError) -> TlsFault {
         match error {
-            // An authority of the same name with another key is another authority.
+            // A bad signature means that another CA has the same name.
             CertificateError::UnknownIssuer | CertificateError::BadSignature => TlsFault::UnknownAuthority,
             CertificateError::Expired | CertificateError::ExpiredContext { .. } => TlsFault::Expired,
             CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
@@ -110,18 +110,18 @@ impl TlsFault {
     }
 }
 
-/// A stream, and what its ends alone know.
+/// A stream, and the exported secret that only its two ends know.
 type Bound = (SecureStream, Vec<u8>);
 
-/// This node as the one that calls and as the one that is called.
+/// This node's TLS settings as a client and as a server.
 pub(super) struct TlsSides {
     calling: TlsConnector,
     called: TlsAcceptor,
 }
 
 impl TlsSides {
-    /// Both ends are Weft: only TLS 1.3 is spoken. No session is resumed, as that would skip
-    /// certificates that expired or lost their authority meanwhile.
+    /// Builds the settings. Only TLS 1.3 is enabled, because both ends are Weft. Sessions are never resumed,
+    /// because that would not notice an expired certificate or a removed CA.
     pub fn read(files: &TlsFiles) -> Result<TlsSides, ConfigProblem> {
         let provider: Arc<CryptoProvider> = Arc::new(ring::default_provider());
         let authorities = Arc::new(pem::authorities(&files.ca)?);
@@ -155,20 +155,20 @@ impl TlsSides {
         Ok(TlsSides { calling: Arc::new(calling).into(), called: Arc::new(called).into() })
     }
 
-    /// The calling side. The other's certificate must be for the host of `address`.
+    /// Connects as the client. The server's certificate must match the host of `address`.
     pub async fn call(&self, stream: TcpStream, address: &str) -> Result<Bound, SecurityError> {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let host = host.trim_start_matches('[').trim_end_matches(']');
         let name = ServerName::try_from(host.to_owned()).map_err(|_| TlsFault::NoName(host.to_owned()))?;
         let mut stream = self.calling.connect(name, stream).await?;
-        // This side's handshake ends before the other has looked at its certificate: without a word from
-        // there, a refusal would be met by whoever reads first.
+        // The client's handshake ends before the server has checked the client's certificate. Waiting for
+        // this byte makes a refusal show up now, instead of in some later read.
         stream.read_u8().await?;
         let binding = stream.get_ref().1.export_keying_material(vec![0; 32], BINDING_LABEL, None);
         Ok((Box::new(stream), binding.map_err(TlsFault::Other)?))
     }
 
-    /// The side that was called.
+    /// Accepts a connection as the server.
     pub async fn receive(&self, stream: TcpStream) -> Result<Bound, SecurityError> {
         let mut stream = self.called.accept(stream).await?;
         stream.write_u8(TAKEN).await?;
@@ -178,7 +178,7 @@ impl TlsSides {
     }
 }
 
-/// Whether what comes is TLS; nothing of it is taken.
+/// Returns whether the incoming bytes are a TLS handshake, without consuming any.
 pub(super) async fn begins(stream: &TcpStream) -> Result<bool, SecurityError> {
     let mut first = [0];
     match stream.peek(&mut first).await? {

@@ -1,4 +1,5 @@
-//! The proof of the cluster's token over a stream; [`proof`](weft_core::link::proof) has its layout.
+//! Runs the challenge and response with which two nodes prove that they know the cluster's token.
+//! [`proof`](weft_core::link::proof) has the layout of the messages.
 
 use rustls::crypto::ring;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -13,10 +14,10 @@ use weft_core::link::proof::{
 
 use super::SecurityError;
 
-/// Longest refusal of a node that has not proven anything.
+/// The maximum size of a refusal from a node that has not authenticated.
 const REFUSAL_BYTES_MAX: u32 = 4 << 10;
 
-/// Proves the token to the node that was called, and has it prove the same.
+/// As the client, proves knowledge of the token and then checks the server's proof.
 pub(super) async fn call<S>(
     stream: &mut S,
     token: &ClusterToken,
@@ -40,7 +41,7 @@ where
     Ok(())
 }
 
-/// Has the calling node prove one of the tokens, and then proves the same.
+/// As the server, checks the client's proof against each token and then sends its own proof.
 pub(super) async fn receive<S>(
     stream: &mut S,
     tokens: &ClusterTokens,
@@ -67,7 +68,7 @@ where
         Some((challenge.meet(&introduction).ok()?, challenge))
     });
     let (caller, challenge) = met.ok_or(TokensDiffer)?;
-    // Who has this node call itself by passing its own words on would be let in.
+    // This prevents a reflection attack, in which somebody relays this node's own messages back to it.
     if (&caller.cluster, &caller.node) == (&own.cluster, &own.node) {
         return Err(HandshakeRefusal::SameNode { own: own.node.clone() }.into());
     }
@@ -91,7 +92,7 @@ async fn take<S: AsyncRead + Unpin, const N: usize>(stream: &mut S) -> Result<[u
     Ok(bytes)
 }
 
-/// What follows the mark of an answer; a refusal comes without it.
+/// Reads the `N` bytes after the magic bytes of a reply. A refusal does not start with them.
 async fn answer<S: AsyncRead + Unpin, const N: usize>(stream: &mut S) -> Result<[u8; N], SecurityError> {
     let mark: [u8; MAGIC.len()] = take(stream).await?;
     if mark == MAGIC {
@@ -100,7 +101,7 @@ async fn answer<S: AsyncRead + Unpin, const N: usize>(stream: &mut S) -> Result<
     let mut reader = MessageReader::new((&mark[..]).chain(stream), REFUSAL_BYTES_MAX);
     match reader.next().await {
         Ok(FromServer::Refused { reason, .. }) => {
-            // Whoever sent it has proven nothing: it is to be no more than a line of text.
+            // The sender is not authenticated, so its text is reduced to one short line.
             Err(SecurityError::Told(reason.chars().filter(|c| !c.is_control()).take(300).collect()))
         }
         _ => Err(TokensDiffer.into()),

@@ -1,4 +1,4 @@
-//! Both sides over real sockets.
+//! Tests of the peer link's client and server over real sockets.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,7 +49,7 @@ impl Sources for TestNode {
     }
 }
 
-/// The source instance: it has everything, for readers older than the buffer.
+/// A fake source instance, which has all transactions for readers that are older than the buffer.
 struct TestInstance(ModelBuffer);
 
 impl StartPositions for TestInstance {
@@ -94,7 +94,7 @@ impl FrameStream for Until {
     }
 }
 
-/// A node that serves `buffer`; `instance` has all of it too and says when there is more.
+/// Returns a node that serves `buffer`. `instance` has the same transactions, and signals new ones.
 fn node_with(buffer: Arc<dyn EventBuffer>, instance: &ModelBuffer) -> LinkServer {
     for entry in [format_entry(), table_entry(1, "shop", "a")] {
         buffer.add_catalog(entry).expect("there is room");
@@ -220,7 +220,7 @@ async fn sockets_cut_anywhere_leave_no_gap_and_no_repeat() {
     let (server, buffer) = node();
     append(&buffer, 1..=300);
     let listener = listen("127.0.0.1:0", server).await.expect("a free port");
-    // From within the welcome to some dozen frames.
+    // The cuts range from within the welcome message to a few dozen frames.
     let cuts = vec![10, 97, 211, 1009, 4001, 7919, 12_007, 9973, 503, 6007];
     let mut handle = pull_from(cutting_proxy(listener.address().to_string(), cuts).await);
     assert_eq!(deliveries(&mut handle, 300).await, (1..=300).map(scn).collect::<Vec<_>>());
@@ -245,7 +245,7 @@ async fn a_reader_that_the_ring_overtakes_is_served_from_the_source_and_comes_ba
     let listener = listen("127.0.0.1:0", server).await.expect("a free port");
     let mut handle = pull_from(listener.address().to_string());
     let mut seen = deliveries(&mut handle, 150).await;
-    // The pull stands at its window while the ring passes it by.
+    // The pull is blocked by its flow-control window while the buffer drops what it has not read.
     grow(201..=500);
     seen.extend(deliveries(&mut handle, 350).await);
     assert_eq!(seen, (1..=500).map(scn).collect::<Vec<_>>());

@@ -1,4 +1,4 @@
-//! What nodes prove to each other over real sockets, and what they are told when it does not hold.
+//! Tests of authentication between nodes over real sockets, and of the errors when it fails.
 
 use std::fs;
 use std::path::Path;
@@ -13,7 +13,7 @@ use crate::config::{SecurityFile, SecurityFiles, TlsFiles};
 
 const TOKEN: &str = "a token of all nodes\n";
 
-/// An authority of its own, though all have one name.
+/// A separate CA. All of them have the same name.
 struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 impl Authority {
@@ -40,7 +40,7 @@ fn put(folder: &Path, name: &str, content: &str) {
     fs::write(folder.join(name), content).expect("writable");
 }
 
-/// A node's files; what is asked for depends on which are there.
+/// A node's credential files. Which of them exist decides how the node authenticates.
 struct Folder(tempfile::TempDir);
 
 impl Folder {
@@ -90,7 +90,7 @@ fn hello(cluster: &str, node: &str) -> Hello {
     Hello { protocol: PROTOCOL, cluster: cluster.into(), node: node.into(), purpose: Purpose::Status }
 }
 
-/// Why a node is not served, from wherever it learns it; `served` if it is.
+/// Returns the reason why a node is refused, or `served`.
 async fn verdict(listener: &PeerListener, security: PeerSecurity, hello: Hello) -> String {
     let asked = async {
         let mut stream = TcpPeers::new(security).connect(listener.address().to_string(), hello).await?;
@@ -112,7 +112,7 @@ async fn a_pull_goes_over_token_and_tls_and_compressed() {
     assert_eq!(deliveries(&mut handle, 50).await, (1..=50).map(scn).collect::<Vec<_>>());
 }
 
-/// Every line of the guide that calls openssl, but for the address.
+/// Runs every openssl command of the guide, changing only the address.
 #[tokio::test]
 async fn the_guide_makes_a_token_and_certificates_that_nodes_take() {
     let folder = Folder::new();
@@ -142,7 +142,7 @@ async fn tokens_that_differ_are_told_and_nothing_else() {
     ] {
         let listener = serving(called).await;
         assert_eq!(verdict(&listener, calling.clone(), hello("shop", "bj-1")).await, said);
-        // Who has the token is told the reason; all others learn neither cluster nor node.
+        // A caller with the token gets the reason. Others learn neither the cluster's nor the node's name.
         let told = verdict(&listener, calling, hello("bank", "bj-1")).await;
         assert_eq!(told.contains("cluster 'shop'"), said == "served", "{told}");
     }
@@ -212,7 +212,7 @@ async fn renewed_files_hold_for_the_next_connection_and_unfinished_ones_do_not()
     let ask = || verdict(&listener, calling.clone(), hello("shop", "bj-1"));
     assert_eq!(ask().await, "served");
 
-    // The certificate is there, its key still to come.
+    // The new certificate is in place, but its key is not yet.
     let renewed = Folder::new().tls(&new);
     let copy = |name: &str, to: &Folder| {
         fs::copy(renewed.0.path().join(name), to.0.path().join(name)).expect("copied");

@@ -1,4 +1,4 @@
-//! The marks of an instance in the status and in the metrics.
+//! Reports an instance's unverified and differing tables in the status and in the metrics.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,8 @@ use weft_core::unverified::{DoubtCause, StoredDoubt};
 
 use super::InstanceMarks;
 
-/// Marks of one kind that are listed for a channel. Nodes send each other their status every second.
+/// The maximum number of marks of one kind that are listed for a channel, because nodes send each other their
+/// status every second.
 const LISTED_MAX: usize = 100;
 const ALL_TABLES: &str = "*";
 
@@ -55,7 +56,8 @@ impl InstanceMarks {
         self.listed(true).into_iter().map(shown).collect()
     }
 
-    /// The differences or the doubts of each channel. One last entry stands for all that are too many to list.
+    /// Lists the differing or the unverified tables of each channel. One last entry summarizes those beyond
+    /// the limit.
     fn listed(&self, differences: bool) -> Vec<(&str, Listed)> {
         let mut listed = Vec::new();
         for (name, channel) in &self.channels {
