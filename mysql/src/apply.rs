@@ -105,8 +105,8 @@ pub struct TargetOptions {
     pub conflicts_max: u64,
     /// A session that shows no activity for this long is considered lost.
     pub silence_max: Duration,
-    /// Write by SQL even where rows could be replayed (the account has no right to `BINLOG`, or the
-    /// server's settings make a replay unsafe).
+    /// Write by SQL even where rows could be replayed, for example because the account may not run `BINLOG`,
+    /// or the server's settings make a replay unsafe.
     pub sql_only: bool,
     /// The target is the deciding site, so conflicts are recorded as open, with the data needed to write
     /// either row.

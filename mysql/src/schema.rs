@@ -344,8 +344,8 @@ CREATE TABLE IF NOT EXISTS `weft`.`orphan` (
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
 };
 
-/// Works around a MariaDB bug with FULLTEXT indexes and savepoints: see `apply::ahead`. The table is always
-/// empty, and is created on MariaDB targets.
+/// Works around a MariaDB bug with FULLTEXT indexes and savepoints: see `crate::apply::ahead`. The table is
+/// always empty, and is created on MariaDB targets.
 pub const FULLTEXT_GUARD: WeftTable = WeftTable {
     name: "fulltext_guard",
     create: "\
