@@ -1,4 +1,4 @@
-//! A collector of traces, as far as who sends them can tell: OTLP over HTTP.
+//! A fake OpenTelemetry collector that accepts OTLP over HTTP and keeps the spans for tests to inspect.
 
 use std::sync::{Arc, Mutex};
 
@@ -61,7 +61,8 @@ impl Collector {
         Collector::at(0, "200 OK", Vec::new()).await
     }
 
-    /// On this port, answering every request so. Spans are kept if the status says so.
+    /// Listens on this port, and replies to every request with this status and body. Spans are kept only if
+    /// the status is a success.
     pub async fn at(port: u16, status: &'static str, answer: Vec<u8>) -> Collector {
         let listener = TcpListener::bind(("127.0.0.1", port)).await.expect("a loopback port");
         let port = listener.local_addr().expect("it is bound").port();

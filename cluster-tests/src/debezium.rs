@@ -1,4 +1,5 @@
-//! Debezium's engine, on MySQL: what feeds are held against. `scripts/install-debezium` gets it.
+//! Runs Debezium's embedded engine on MySQL, as the reference with which tests and benchmarks compare Weft's
+//! feeds. `scripts/install-debezium` installs it.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -12,7 +13,8 @@ fn jars() -> PathBuf {
     named("WEFT_DEBEZIUM").unwrap_or_else(|| cache().join("weft/debezium"))
 }
 
-/// What it prints for so many row changes of a schema behind that place; the last line has its time and its CPU.
+/// Returns Debezium's output for a number of row changes of a schema after a binlog position. The last line
+/// has its elapsed time and CPU time.
 pub fn read(
     port: u16,
     schema: &str,

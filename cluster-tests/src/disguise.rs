@@ -1,6 +1,5 @@
-//! Servers of versions that nobody has packages of here: a proxy before another version that greets as they do, and
-//! puts other words in place of some in the statements, so that the server behind it gives their answers and compares
-//! as they do.
+//! A proxy that makes a server look like a version for which no package is available. It replaces the version
+//! in the handshake, and rewrites parts of statements so that the real server returns that version's results.
 
 use std::net::Ipv4Addr;
 
@@ -10,7 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::servers::Server;
 
-/// What another version says.
+/// The handshake and the statement rewrites that imitate one version.
 #[derive(Debug, Clone, Copy)]
 pub struct Disguise {
     greeting: &'static str,
@@ -55,7 +54,7 @@ pub const SLOW_TO_CHECK: Disguise = Disguise {
 pub const SQL_PROXY: Disguise = Disguise { greeting: "10.11.0-MariaDB-log", words: &[], has_own_ids: true };
 
 impl Disguise {
-    /// A port of 127.0.0.1 that leads to the server and speaks so; ends with the runtime.
+    /// Starts the proxy in front of the server, and returns its port on 127.0.0.1. It ends with the runtime.
     pub async fn before(self, server: &Server) -> u16 {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
         let (port, target) = (listener.local_addr().expect("it listens").port(), server.port());

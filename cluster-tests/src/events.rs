@@ -1,4 +1,4 @@
-//! Reading a dump in tests.
+//! Test helpers that read a binlog dump from a real server and inspect its events.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
-//! The harness: real database servers as plain processes, and waiting without luck.
+//! The harness for tests and benchmarks that need more than one process. It runs real database servers and
+//! Weft nodes, generates workloads and checks their results. It also contains the simulator and the
+//! differential tests.
 
 #[cfg(feature = "servers")]
 pub mod bench;

@@ -1,4 +1,5 @@
-//! Real nodes of `weft` as processes, and deployments of them over real servers.
+//! Runs real `weft node` processes for tests. A [`Deployment`] writes the configuration for a set of real
+//! servers, starts and kills nodes, and reads their status, metrics and logs.
 
 mod accepting;
 mod machine;
@@ -42,7 +43,7 @@ pub fn program() -> PathBuf {
     })
 }
 
-/// One node's place: its ports stay its own while the deployment lives.
+/// One node's ports, files and process. Its ports stay reserved for as long as the deployment exists.
 pub struct NodePlace {
     pub name: String,
     pub node: String,
@@ -156,7 +157,7 @@ impl Deployment {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let sites = self.sites.iter().enumerate().map(|(at, site)| NodePlace {
             name: site.name.clone(),
-            // Two processes of one name would know of each other, and one would end.
+            // Two processes with the same name would discover each other, and one would exit.
             node: if at == index { format!("{}-9", site.name) } else { site.node.clone() },
             peer: if at == index { Arc::new(Port::take()) } else { site.peer.clone() },
             admin: if at == index { Arc::new(Port::take()) } else { site.admin.clone() },
@@ -387,8 +388,8 @@ impl Deployment {
     }
 }
 
-/// A failing test shows what its nodes said, and a node that panicked fails its test: it has a broken
-/// invariant, however well it went on.
+/// Prints the nodes' logs if the test fails. A node that panicked fails the test even if it recovered,
+/// because an invariant was broken.
 impl Drop for Deployment {
     fn drop(&mut self) {
         for (index, site) in self.sites.iter().enumerate() {
@@ -441,7 +442,8 @@ pub async fn wait_equal(servers: &[&Server], tables: &[&str]) {
     wait_until(PATIENCE, "all sites stay equal", equal).await;
 }
 
-/// Of a table with a stored generated column, which MariaDB gives several sums while it stays as it is. False of others.
+/// Compares the rows of a table with a stored generated column, for which MariaDB's checksum varies. Returns
+/// false for other tables.
 async fn has_equal_rows(servers: &[&Server], table: &str) -> bool {
     if servers.iter().all(|server| server.flavour() == Flavour::MySql) {
         return false;

@@ -1,4 +1,5 @@
-//! What must be true of servers after writers have stopped and all is applied.
+//! Checks the real servers after a test's writers have stopped and everything is applied. No acknowledged
+//! write may be lost, and no change may be applied twice or out of order.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::process::Command;
@@ -10,8 +11,8 @@ use crate::workload::{Fate, SHARED, Write, WriterJournal};
 /// Commit times have whole seconds: of two writes at two sites within this time either may win.
 const SAME_TIME: Duration = Duration::from_millis(1_200);
 
-/// Holds the tables of a server against the journals of all writers: no acknowledged write is lost,
-/// and every key of `shop.t` has a greatest version.
+/// Checks a server's tables against the journals of all writers. No acknowledged write may be lost, and every
+/// key of `shop.t` must have a value that can be the newest.
 pub async fn assert_holds(server: &Server, journals: &[WriterJournal]) {
     assert_logged(server, journals).await;
     let rows: BTreeMap<u32, String> =
@@ -162,9 +163,9 @@ fn by_key(text: &str) -> HashMap<String, Vec<RowEventText>> {
     by_key
 }
 
-/// Holds a target's binlog against its only source's: each new row of `shop.log` came exactly once,
-/// and every other key took some of its states (those between may be gathered) in order, never
-/// twice, up to the last.
+/// Checks a target's binlog against that of its only source. Each new row of `shop.log` must arrive exactly
+/// once. Every other key must go through its states in order, never twice, and end in the last one.
+/// Intermediate states may be skipped.
 pub fn assert_applied_once(
     source: &HashMap<String, Vec<RowEventText>>,
     target: &HashMap<String, Vec<RowEventText>>,

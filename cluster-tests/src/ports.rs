@@ -1,4 +1,4 @@
-//! Free loopback ports that parallel test processes do not take from each other.
+//! Reserves free loopback ports with lock files, so that parallel test processes do not take the same port.
 
 use std::fs::{File, TryLockError};
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};

@@ -1,4 +1,5 @@
-//! Child processes that never outlive the test process, and that do what a test asks or fail it.
+//! Child processes for tests. They never outlive the test process, and they can be frozen, measured, or given
+//! a shifted clock or a small disk. Any failure panics.
 
 use std::env::consts::ARCH;
 use std::path::{Path, PathBuf};
@@ -79,8 +80,8 @@ impl Process {
         self.signal(Signal::TERM);
     }
 
-    /// Stops the process. Its threads do so one after the other, and one that still runs may answer: so this waits
-    /// for all.
+    /// Stops the process with SIGSTOP, and waits until all its threads have stopped, since one that still
+    /// runs could respond.
     pub fn freeze(&self) {
         self.signal(Signal::STOP);
         let began = Instant::now();
@@ -159,7 +160,8 @@ pub(crate) fn without_name_server(command: &Command, file: &Path) -> Command {
 pub struct MovableClock(pub PathBuf);
 
 impl MovableClock {
-    /// Within a second it is by so much, for example `+5h`, from what is right. To be said before the process starts, too.
+    /// Sets the clock's offset, for example `+5h`, which takes effect within a second. It must also be called
+    /// before the process starts.
     pub fn move_by(&self, by: &str) {
         let next = self.0.with_extension("next");
         std::fs::write(&next, by).and_then(|()| std::fs::rename(next, &self.0)).expect("writable");

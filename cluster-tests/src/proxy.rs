@@ -1,4 +1,4 @@
-//! A line to a server or another node that tests can cut, and lay elsewhere.
+//! A TCP proxy in front of a server or node, with which tests cut, restore and redirect connections.
 
 use std::net::Ipv4Addr;
 

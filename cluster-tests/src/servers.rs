@@ -41,7 +41,7 @@ const STOP_DEADLINE: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub struct Server {
     options: ServerOptions,
-    /// Before the directory and the port, so that the process is gone when those go.
+    /// This field comes before the directory and the port, so that the process is dropped first.
     process: Option<Process>,
     directory: TempDir,
     port: Port,
@@ -120,7 +120,7 @@ impl Server {
         self.directory.path().join(options::SMALL_DISK)
     }
 
-    /// Has a client program connect to it, as root.
+    /// Adds the arguments with which a client program connects to this server as root.
     pub fn aim(&self, mut command: Command) -> Command {
         let port = format!("--port={}", self.port());
         command.args(["--no-defaults", "--host=127.0.0.1", "--protocol=tcp", "--user=root", &port]);

@@ -1,6 +1,7 @@
-//! What the tests of each change spare themselves, and `make test-all` does not.
+//! Tells tests whether to use a reduced size. The default test profile, which runs for every change, does
+//! less work than `make test-all`.
 
-/// Whether the tests run for one change.
+/// Returns whether the default profile of the test runner is in use.
 pub fn is_thrifty() -> bool {
     std::env::var("NEXTEST_PROFILE").is_ok_and(|profile| profile == "default")
 }

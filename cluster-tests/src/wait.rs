@@ -1,9 +1,9 @@
-//! Waiting for a condition with a deadline, instead of sleeping for luck.
+//! Polls for a condition until a deadline, so that tests need no fixed sleeps.
 
 use std::time::{Duration, Instant};
 
-/// The pause between two looks is a fifteenth of the wait so far and twice what the look took, within these: whoever is
-/// waited for needs the processor.
+/// The pause between two polls is a fifteenth of the time so far plus twice the duration of the poll, within
+/// these limits. This leaves the processor to whatever is being waited for.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(300);
 
@@ -19,7 +19,8 @@ pub async fn wait_until<T>(
     poll(deadline, PAUSE_MAX, what, look).await
 }
 
-/// The same for a state that soon passes, or a time that is measured: it looks as often at the end as at first.
+/// Like [`wait_until`], but always polls at the shortest interval. Use it for a state that soon passes, or to
+/// measure a time.
 pub async fn watch_for<T>(deadline: Duration, what: &str, look: impl AsyncFnMut() -> Result<T, String>) -> T {
     poll(deadline, PAUSE_MIN, what, look).await
 }

@@ -1,12 +1,13 @@
-//! A seeded client that writes as applications do, and keeps a journal of what the server said.
+//! A seeded client that writes as an application does, and records which of its writes the server
+//! acknowledged.
 //!
-//! Several of them, at one site or at many, write into the same tables:
+//! Several of these clients, at one site or at many, write into the same tables:
 //!
-//! | table | keys | shows |
+//! | Table | Keys | What it tests |
 //! |---|---|---|
-//! | `shop.t` | `OWN` keys of each writer, `SHARED` keys of all | last write of a key |
-//! | `shop.u` | the same, and a unique code that all writers want | evictions |
-//! | `shop.log` | one new row in every transaction, never touched again | loss and repetition |
+//! | `shop.t` | `OWN` keys for each writer, and `SHARED` keys for all | The last write of a key wins. |
+//! | `shop.u` | The same, and a unique code that all writers compete for | Evictions. |
+//! | `shop.log` | One new row in every transaction, never changed again | Lost and repeated changes. |
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,11 +29,12 @@ pub const OWN: u32 = 100;
 const CODES: u32 = 40;
 /// Between two transactions, about.
 const PAUSE: Duration = Duration::from_millis(4);
-/// In the tests of each change, a writer's pauses grow so many times after so many transactions: the long tests mostly
-/// wait for leases and restarts, and their load would be a fifth of all that the suite computes.
+/// Pairs of a number of transactions and the factor by which a writer then slows down, in the default test
+/// profile. Long tests mostly wait for leases and restarts, and their load would be a fifth of the suite's
+/// CPU time.
 const EASES: [(usize, f64); 2] = [(300, 4.0), (600, 12.0)];
-/// A writer that is told to end first writes more than so many, while its server takes them: on a busy machine the time
-/// of a test is no measure of what was written.
+/// A writer that is told to stop first writes more than this many transactions, if its server accepts them.
+/// On a busy machine, elapsed time does not show how much was written.
 pub const WRITTEN_MIN: usize = 100;
 
 /// The tables, empty.
@@ -253,7 +255,8 @@ async fn refused(conn: &mut Conn, error: &mysql_async::Error) -> WriteEnd {
     WriteEnd::Lost
 }
 
-/// The server answers, and is not going down: errors 1053 and its kin close the connection.
+/// Returns whether the error is a normal reply. Error 1053 and similar ones mean that the server closes the
+/// connection.
 fn is_answer(error: &mysql_async::Error) -> bool {
     matches!(error, mysql_async::Error::Server(server) if !matches!(server.code, 1053 | 1077 | 1927))
 }

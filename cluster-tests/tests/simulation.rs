@@ -1,7 +1,7 @@
-//! Seeds of the simulation, and the proof that its oracles can fail.
+//! Runs seeds of each simulator scene, and proves with deliberate bugs that the oracles can fail.
 //!
-//! No test hangs on a lucky seed: each goes through them until it has seen what it is there for. A failure begins
-//! with the command that repeats it.
+//! No test depends on a particular seed. Each one tries seeds until its situation has occurred. A failure
+//! message starts with the command that repeats it.
 
 use std::path::Path;
 
@@ -16,7 +16,8 @@ use cluster_tests::sim::topology::Shape;
 /// Many times as many as any search needs on average.
 const SEEDS_MAX: u64 = 400;
 
-/// How a change shows that is applied again one way: in the binlog, or as its unique value is another row's by now.
+/// How a change that is applied twice shows in a one-way channel: in the binlog, or as a stop because another
+/// row now has its unique value.
 const AGAIN: &[Broken] = &[Broken::Repeated, Broken::StoppedForNothing];
 
 fn run(seed: u64, options: RunOptions) -> Result<(String, Coverage), String> {
@@ -40,7 +41,8 @@ fn holds(scene: Scene, shapes: &[Shape], seeds_min: u64, situations: &[Situation
     panic!("no seed reaches {:?}", coverage.missing(situations));
 }
 
-/// The first seed that fails with the mutation fails in front of an oracle that is there for it, and passes without.
+/// Checks that the first seed which fails with the mutation is caught by one of these oracles, and that it
+/// passes without the mutation.
 fn is_seen(mutation: Mutation, scene: Scene, shape: Shape, oracles: &[Broken]) {
     let control = RunOptions { scene: Some(scene), shape: Some(shape), mutation: None };
     let fails = |seed| Some((seed, run(seed, RunOptions { mutation: Some(mutation), ..control }).err()?));

@@ -25,7 +25,7 @@ impl Directory {
                 if fs::read_dir(&path).map_err(failed)?.next().is_some() {
                     return Err(DemoError::NotEmpty(path));
                 }
-                // The path must be absolute, because child processes use other working directories.
+                // Child processes get an absolute path, which does not depend on their working directory.
                 let path = path.canonicalize().map_err(failed)?;
                 Ok(Directory { path, temporary: false })
             }

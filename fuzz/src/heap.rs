@@ -1,4 +1,5 @@
-//! How much memory a piece of work takes: what is refused must not have been reserved first.
+//! An allocator that measures the peak heap use of a closure. Fuzz targets use it to prove that a parser does
+//! not reserve memory for input that it then rejects.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;

@@ -1,9 +1,8 @@
-//! What is fuzzed: every reader of bytes that come from a server, a peer, a file or a person.
+//! Fuzz targets for every parser of bytes that come from a server, another node, a file or a user.
 //!
-//! A target is a function of bytes that panics when something is wrong: beside the code's own panics
-//! that is a value that does not come back from its encoding, two ways that differ, and memory beyond
-//! the target's bound. The same functions are run by the fuzzer (`fuzz_targets/`) and, over the corpus,
-//! by an ordinary test.
+//! A target is a function that takes bytes and panics if something is wrong. Besides panics in the code under
+//! test, it detects a failed round trip, two code paths that disagree, and memory use above the target's
+//! limit. The fuzzer (`fuzz_targets/`) runs these functions, and an ordinary test runs them over the corpus.
 
 mod heap;
 mod make;
@@ -39,7 +38,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "client", run: targets::client::run, heap_bytes_max: |data| 64 * KIB + 400 * data.len() },
     Target { name: "frame", run: targets::frame::run, heap_bytes_max: |data| MIB + 500 * data.len() },
     Target { name: "peer", run: targets::peer::run, heap_bytes_max: |data| MIB + 500 * data.len() },
-    // Parts of messages from 256 lives may wait for the others.
+    // Incomplete messages from up to 256 node incarnations may wait for their other parts.
     Target { name: "gossip", run: targets::gossip::run, heap_bytes_max: |data| 4 * MIB + 500 * data.len() },
     Target { name: "mark", run: targets::mark::run, heap_bytes_max: |data| 64 * KIB + 100 * data.len() },
     Target {

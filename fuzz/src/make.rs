@@ -1,4 +1,4 @@
-//! Values drawn from the fuzzer's bytes.
+//! Builds structured values, such as marks, transactions and tables, from the fuzzer's bytes.
 
 use arbitrary::{Result, Unstructured};
 use bytes::Bytes;

@@ -1,5 +1,5 @@
-//! How the fuzzer's bytes hold several events or frames, so that bytes put in or taken out of one leave
-//! the others whole; and the checksums that it would never guess.
+//! Splits a fuzz input into several events or frames at a separator, so that mutating one leaves the others
+//! intact. It also fixes lengths and checksums, which the fuzzer would never guess.
 
 use weft_core::binlog::event::HEADER_BYTES;
 use weft_core::buffer::frame::{FRAME_ALIGN, FRAME_FORMAT, PREFIX_BYTES};

@@ -1,4 +1,5 @@
-//! The corpus, and mutations of it that are drawn from a seed: on the stable toolchain, without a fuzzer.
+//! Runs every fuzz target on its corpus and on seeded mutations of it. This works on the stable toolchain,
+//! without a fuzzer.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -381,7 +381,7 @@ fn conflict_rule(key: &str, raw: &RawChannel, two_way: bool) -> Result<ConflictR
             "a two-way channel needs a conflict rule, or the sites would stay different after a conflict",
             "remove conflict, or use from and to",
         )),
-        // The applier always uses last-write-wins. Any other rule is applied afterwards.
+        // Here every rule acts as last-write-wins. The channel's own rule decides afterwards.
         (_, true) => Ok(ConflictRule::LastWriteWins),
         (Some(_), false) => Err(clash(
             of("conflict"),

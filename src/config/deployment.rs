@@ -1,5 +1,4 @@
-//! Builds the validated configuration of all sites from the raw file, and checks its sections against each
-//! other.
+//! Builds the validated configuration of all sites, and checks its sections against each other.
 
 mod deciders;
 mod failover;
@@ -47,17 +46,12 @@ pub struct Deployment {
     /// The file's text, whose URLs may contain passwords.
     written: Secret<String>,
     pub cluster: String,
-    /// Sorted.
     pub sites: Vec<String>,
     /// By full name.
     pub instances: BTreeMap<String, Instance>,
-    /// By id.
     pub nodes: BTreeMap<String, Node>,
-    /// By name.
     pub channels: BTreeMap<String, Channel>,
-    /// By name.
     pub homes: BTreeMap<String, HomeOptions>,
-    /// By name.
     pub feeds: BTreeMap<String, Feed>,
     sinks: BTreeMap<String, Sink>,
     /// The accounts of the HTTP API. If there are none, any caller on the node's own machine has access.
@@ -140,7 +134,6 @@ impl Deployment {
         self
     }
 
-    /// The nodes of a site, by id.
     pub fn nodes_of_site<'a>(&'a self, site: &'a str) -> impl Iterator<Item = &'a Node> {
         self.nodes.values().filter(move |node| node.site == site)
     }
@@ -151,7 +144,6 @@ impl Deployment {
         here.filter(move |instance| self.is_source(&instance.name) || self.is_target(&instance.name))
     }
 
-    /// Every direction of every channel.
     pub fn directions(&self) -> impl Iterator<Item = (&Channel, &Direction)> {
         self.channels.values().flat_map(|channel| channel.directions.iter().map(move |d| (channel, d)))
     }
@@ -463,7 +455,7 @@ fn check_one_way_into_two_way(deployment: &Deployment) -> Result<(), ConfigProbl
     Ok(())
 }
 
-/// Rejects two channels that replicate the same table between the same two instances, in either direction.
+/// Rejects two channels that replicate one table between the same two instances.
 fn check_overlap(new: &Channel, other: &Channel) -> Result<(), ConfigProblem> {
     renamed_into_another(new, other).map_or(Ok(()), Err)?;
     renamed_into_another(other, new).map_or(Ok(()), Err)?;

@@ -1,4 +1,5 @@
-//! Who may use admin HTTP, over real sockets: every route, tokens, and the commands that show them.
+//! Tests access control of the HTTP API over real sockets: the role of every route, tokens, and the audit
+//! log.
 
 use std::collections::BTreeSet;
 use std::fs;

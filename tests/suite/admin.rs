@@ -1,4 +1,4 @@
-//! Admin HTTP over a real socket, and the commands that talk to it.
+//! Tests the HTTP API and the commands that call it against a fake node, which other tests share.
 
 use std::sync::{Arc, Mutex};
 
@@ -37,7 +37,7 @@ pub struct FakeNode {
     accounts: Vec<Account>,
     pub records: Mutex<Vec<Record>>,
     pub reasons: Mutex<Vec<String>>,
-    /// Why its channel stands, if it does.
+    /// Why its channel is stopped, if it is.
     pub channel: Mutex<Option<String>>,
     commands: Mutex<Vec<ChannelCommand>>,
     /// It has none until it holds a table.
@@ -247,12 +247,10 @@ impl AdminState for FakeNode {
     }
 }
 
-/// A served fake node and its address.
 pub async fn start() -> (Arc<FakeNode>, AdminServer, Address) {
     start_as(Vec::new(), None).await
 }
 
-/// The same for those who may use it.
 pub async fn start_as(
     accounts: Vec<Account>,
     tls: Option<&AdminTls>,

@@ -1,4 +1,4 @@
-//! `weft alerts test`, with a chat robot and a mail relay of the test's own on loopback.
+//! Tests `weft alerts test` against a fake chat webhook and a fake mail relay on loopback.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};

@@ -1,4 +1,5 @@
-//! docs/alerts.md: the alerts and their runbooks as a page to read, written from `grafana/alerts.yml`.
+//! Generates docs/alerts.md, the page of alerts and runbooks, from `grafana/alerts.yml`. It also checks that
+//! every alert has a test.
 
 use std::fmt::Write;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The archive of a binlog in the configuration and over HTTP, without a node.
+//! Tests the configuration and the HTTP routes of the binlog archive, without a real node.
 
 use std::path::Path;
 

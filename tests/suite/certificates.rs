@@ -1,4 +1,5 @@
-//! Admin HTTP over TLS: certificates in place of tokens, renewed files, and the commands that show them.
+//! Tests the HTTP API over TLS: client certificates instead of tokens, reloading of renewed files, and the
+//! commands' certificate options.
 
 use std::fs;
 use std::sync::Arc;

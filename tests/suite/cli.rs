@@ -1,4 +1,4 @@
-//! The command line: help, exit statuses and one-line errors.
+//! Tests the command line's help, exit statuses and one-line errors.
 
 use std::process::Command;
 

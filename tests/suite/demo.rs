@@ -1,4 +1,4 @@
-//! What the demo gives to the program that it runs.
+//! Tests that the configuration which `weft demo` generates is valid.
 
 use weft::config::Deployment;
 use weft_demo::sites::{SITES, SitePorts, instance, write_config};

@@ -1,4 +1,4 @@
-//! The files under `deploy/`, each judged by the program that it is for, or by that program's schema.
+//! Validates each file under `deploy/` with the program that it is for, or with that program's schema.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Feeds in the configuration and over HTTP, without a node.
+//! Tests the configuration and the HTTP routes of feeds, without a real node.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Home maps without servers: their configuration, their routes and `weft home`.
+//! Tests the configuration and HTTP routes of home maps, and `weft home`, without database servers.
 
 use std::path::Path;
 use std::time::Duration;

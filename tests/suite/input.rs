@@ -1,4 +1,4 @@
-//! What a caller of admin HTTP is told about a wrong body, query or path.
+//! Tests the errors that the HTTP API returns for an invalid body, query or path.
 
 use reqwest::{Client, Method};
 use weft::admin::{Problem, routes};

@@ -1,4 +1,4 @@
-//! Who may see what of the last day, of tables and of nodes.
+//! Tests which roles may read the console's history, table lists and node logs.
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};

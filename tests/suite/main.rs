@@ -1,4 +1,5 @@
-//! The node package from outside: configuration files, admin HTTP, and the `weft` program itself.
+//! Integration tests of the `weft` program that need no database: its configuration files, HTTP API, commands
+//! and manual.
 
 mod access;
 mod admin;

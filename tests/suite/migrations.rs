@@ -1,4 +1,4 @@
-//! `weft migrate` and `weft held pass --all`, against a node that only pretends.
+//! Tests `weft migrate` and `weft held pass --all` against a fake node.
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};

@@ -1,4 +1,4 @@
-//! Conflicts, comparisons and the console over HTTP.
+//! Tests the HTTP routes for conflicts, comparisons, repairs and the web console, against a fake node.
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};

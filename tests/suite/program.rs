@@ -1,4 +1,4 @@
-//! Runs the `weft` program and looks at how it ends.
+//! Test helpers that run the `weft` program and capture its exit status and output.
 
 use std::path::PathBuf;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! How the program reads the rows that servers answer.
+//! Checks that the source code converts rows from servers only in one place, which does not panic.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! Conflict rules in the configuration, and which instance decides by them.
+//! Tests the configuration of conflict rules, and the choice of the deciding instance.
 
 use std::path::Path;
 use std::time::Duration;

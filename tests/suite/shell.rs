@@ -1,4 +1,4 @@
-//! What `weft` gives a shell and `man`.
+//! Tests the shell completions and man pages that `weft` generates.
 
 use std::collections::BTreeSet;
 use std::process::Command;

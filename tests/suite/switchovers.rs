@@ -1,4 +1,4 @@
-//! `weft switchover` against a node whose switchovers end at once.
+//! Tests `weft switchover` against a fake node whose switchovers end at once.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Transforms in the configuration: what is accepted, and what is refused with which words.
+//! Tests which transforms the configuration accepts, and the error messages for the others.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! The commands that do what admin HTTP does, against a node that knows a little of everything.
+//! Tests the subcommands for channels, nodes, instances, conflicts and comparisons against a fake node.
 
 use weft::config::Address;
 

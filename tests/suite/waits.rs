@@ -1,4 +1,4 @@
-//! The routes and commands of positions and waiting, on a fake node.
+//! Tests `weft wait` and the routes for positions and waiting, against a fake node.
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};

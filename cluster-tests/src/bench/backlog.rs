@@ -1,4 +1,5 @@
-//! What applications wrote while nobody replicated.
+//! Defines and writes the benchmark's workloads. A backlog is a set of transactions that is written at the
+//! source while nothing replicates, so that catching up with it can be timed.
 
 use std::process::Command;
 
@@ -9,9 +10,9 @@ use crate::servers::Server;
 
 /// Connections that write at the same time.
 const WRITERS: u64 = 4;
-/// Of the backlog that is spread.
+/// The number of tables of [`Backlog::Spread`].
 const TABLES: u32 = 1_000;
-/// Ids of each side.
+/// Each site inserts ids from its own range of this size.
 const SIDE_IDS: u64 = 100_000_000;
 /// Parents in the backlog that cascades, and the children of each.
 const PARENTS: u64 = 100;
@@ -49,7 +50,7 @@ impl Backlog {
         (whole * percent / 100).max(WRITERS)
     }
 
-    /// Changed rows, with so many percent of the whole backlog.
+    /// Returns the number of rows that `percent` percent of the full backlog changes.
     pub fn rows(self, percent: u64) -> u64 {
         let each = match self {
             Backlog::A => 4,
@@ -100,12 +101,12 @@ impl Backlog {
         }
     }
 
-    /// Has the tables' files grow to what the backlog takes, and leaves them empty.
+    /// Grows the tables' files to the size that the backlog needs, and then empties the tables.
     pub async fn make_room(self, server: &Server, percent: u64) {
         self.write(server, percent, 0).await;
         let deletes = self.tables().into_iter().map(|table| format!("DELETE FROM {table}"));
         server.execute(&deletes.collect::<Vec<_>>().join(";")).await;
-        // When it stops, the server takes out for good what is deleted.
+        // A slow shutdown purges the deleted rows.
         server.execute("SET GLOBAL innodb_fast_shutdown = 0").await;
     }
 
@@ -158,7 +159,7 @@ async fn insert(server: &Server, tables: &[String], (transactions, each): (u64, 
     let writers = (0..WRITERS).map(|writer| async move {
         let mut conn = server.conn().await;
         let own = (transactions * writer / WRITERS)..(transactions * (writer + 1) / WRITERS);
-        // Many statements in one packet: the client is not what is measured.
+        // Many statements go into one packet, so that the client is not the bottleneck.
         let statement = |transaction: u64| {
             let table = &tables[(transaction % tables.len() as u64) as usize];
             insert_rows(table, first + transaction * each, each)

@@ -1,4 +1,5 @@
-//! A replica that reads from Weft, against one that reads from the database.
+//! Benchmarks Weft's binlog server, by comparing a native replica that reads from Weft with one that reads
+//! from the database.
 
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -17,12 +18,12 @@ use crate::wait::watch_for;
 
 const WORKERS: u32 = 4;
 const CLIENTS: u64 = 10;
-/// Of catching up, in a round.
+/// How often catching up is compared in each round.
 const PAIRS: u32 = 3;
-/// The pace of a virtual machine changes by a third within seconds, so that whole runs, one after the other, do not show a
-/// twentieth. Replicas that take such short turns have the same machine.
+/// The two replicas run alternately, for this long each. A virtual machine's speed varies by a third within
+/// seconds, so consecutive whole runs could not show a difference of 5%.
 const TURN: Duration = Duration::from_millis(200);
-/// Of the rows whose lag is measured, for each replica.
+/// The first id of the rows that measure each replica's lag.
 const LAG_IDS: [u64; 2] = [1_000_000_000, 1_100_000_000];
 
 /// A source with two replicas.
@@ -79,7 +80,8 @@ impl Replicas {
         Replicas { nodes, port, source, direct, through_weft }
     }
 
-    /// The seconds that each had the machine for: directly, and through Weft. The node runs in its replica's turns alone.
+    /// Returns the seconds that each replica needed, first the direct one and then the one that reads from
+    /// Weft. The node runs only in its own replica's turns.
     async fn catch_up(&self, prepared: &Prepared, first: usize) -> [f64; 2] {
         let ways = [vec![self.direct.process()], vec![self.through_weft.process(), self.nodes.process(0)]];
         let mut running =
@@ -103,7 +105,8 @@ impl Replicas {
         seconds
     }
 
-    /// By how many milliseconds a row is later through Weft, and the dumps at the database. Directly, no node runs at all.
+    /// Returns how many milliseconds later a row arrives through Weft, and the number of dumps at the
+    /// database. No node runs while the direct replica is measured.
     async fn follow_live(self, prepared: &Prepared) -> (f64, Option<f64>) {
         let Replicas { nodes, port, source, direct, through_weft } = self;
         native::stop(prepared, &direct).await;
@@ -115,7 +118,7 @@ impl Replicas {
     }
 }
 
-/// At the database, beside that of capture, with ten more clients at Weft.
+/// Counts the dumps at the database, apart from capture's own, while ten more clients read from Weft.
 async fn dumps_with_more_clients(
     prepared: &Prepared,
     nodes: &Deployment,

@@ -1,4 +1,5 @@
-//! What the source's node does, whoever applies it: the binlog goes into the event buffer, and from there to a reader.
+//! Benchmarks capture alone: how fast the source's node reads the binlog into its event buffer, and serves
+//! the frames to a reader.
 
 use std::time::Instant;
 
@@ -17,10 +18,10 @@ use super::weft::{SH, Sites, wait_captured};
 use crate::nodes::Deployment;
 use crate::servers::Flavour;
 
-/// Each round reads so often: that takes a moment only.
+/// Reading is fast, so each round repeats it this often.
 const READINGS: usize = 5;
 
-/// Rows that a second of CPU gets from the binlog into the event buffer, and bytes a second from there to a reader.
+/// Measures the rows captured per second of CPU time, and the bytes served per second.
 pub async fn measure(flavour: Flavour, percent: u64, rounds: u32) -> Vec<Figure> {
     let mut figures = Vec::new();
     for backlog in [Backlog::A, Backlog::B, Backlog::C] {
@@ -56,7 +57,7 @@ pub async fn measure(flavour: Flavour, percent: u64, rounds: u32) -> Vec<Figure>
     figures
 }
 
-/// Pulls everything up to there as the target's node would; megabytes of frames a second.
+/// Pulls all frames up to `end` as a target's node would, and returns the megabytes per second.
 async fn read_all(deployment: &Deployment, end: Scn) -> f64 {
     let mut stream = connect(deployment).await;
     let (mut began, mut bytes) = (Instant::now(), 0);

@@ -1,5 +1,5 @@
-//! Five million rows of 190 bytes into an empty site while the source takes writes: by a dump through a pipe, and by
-//! `start = "copy"` of a channel that goes both ways, in turn.
+//! Benchmarks the initial copy of five million rows of 190 bytes into an empty site, while the source takes
+//! writes. It compares `start = "copy"` in a two-way channel with a piped dump.
 
 use std::convert::Infallible;
 use std::process::Stdio;
@@ -16,7 +16,7 @@ use crate::nodes::{Deployment, wait_equal};
 use crate::servers::{Flavour, Server, ServerOptions};
 
 const ROWS: u64 = 5_000_000;
-/// Of one statement that makes them.
+/// The number of rows that one statement inserts.
 const ROWS_AT_ONCE: u64 = 50_000;
 const WRITE_EVERY: Duration = Duration::from_millis(10);
 const CHANNEL: &str =
@@ -26,7 +26,7 @@ const CHANNEL: &str =
 struct CopyCost {
     seconds: f64,
     memory_mib: f64,
-    /// Of changes of another table: the 99th percentile.
+    /// The 99th percentile of the lag of another table's changes during the copy.
     delay_ms: f64,
 }
 
@@ -80,7 +80,7 @@ async fn keep_writing(source: &Server, rows: u64) -> Infallible {
     }
 }
 
-/// Seconds.
+/// Copies the table with a piped dump, and returns the seconds that took.
 async fn dump(source: &Server, target: &Server, rows: u64) -> f64 {
     let (flavour, began) = (source.flavour(), Instant::now());
     let (mut dump, mut load) = (source.aim(flavour.dump_program()), target.aim(flavour.client_program()));
@@ -104,7 +104,7 @@ async fn dump(source: &Server, target: &Server, rows: u64) -> f64 {
     began.elapsed().as_secs_f64()
 }
 
-/// From the start of the nodes.
+/// Copies the table with Weft, timed from the start of the nodes.
 async fn copy(source: &Server, target: &Server, rows: u64) -> CopyCost {
     source.execute("DROP DATABASE IF EXISTS weft").await;
     let mut deployment = Deployment::new(&["sh", "bj"], &[source, target], "", CHANNEL);

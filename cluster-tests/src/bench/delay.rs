@@ -1,4 +1,5 @@
-//! Latency of native replication and of Weft, with little to do and at half of what the clients can write.
+//! Compares the replication latency of Weft and native replication, both when idle and at half of the maximum
+//! write rate.
 
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use super::weft::{BenchWays, SHARDS, Sites};
 use super::{backlog::Backlog, native};
 use crate::servers::Flavour;
 
-/// How long clients write to see what they can.
+/// How long clients write to find their maximum rate.
 const TRIAL: Duration = Duration::from_secs(3);
 
 /// First ids of the timed rows: with little to do, and under load.

@@ -1,4 +1,5 @@
-//! Catching up over a long line: the applier sits beside its target, so that distance should cost nothing.
+//! Benchmarks catching up over links with long round-trip times. The applier runs next to its target, so
+//! distance should cost nothing.
 
 use std::thread;
 use std::time::Duration;
@@ -13,13 +14,15 @@ use crate::servers::Flavour;
 /// Round trips between the sites, in milliseconds.
 const ROUND_TRIPS_MS: [u64; 3] = [2, 20, 100];
 
-/// Of the backlog that is written for the other parts: over a long line the first third is there within a second.
+/// The backlog is this many times larger than in other benchmarks, because a third of the usual one would
+/// arrive within a second.
 const TIMES: u64 = 3;
 
-/// Catches up at each distance and next to it without any, so many times. Empty where no network can be laid.
+/// Measures catching up with each round-trip time and without delay. Returns nothing if no test network can
+/// be created.
 pub async fn measure(percent: u64, rounds: u32) -> Vec<Figure> {
     let prepared = Prepared::make(Flavour::MariaDb, Backlog::B, TIMES * percent).await;
-    // The thread that lays a network stays in it.
+    // The thread that creates a network stays in its namespace.
     let measured = thread::spawn(move || {
         let network = Network::lay("the part on distance", 2)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

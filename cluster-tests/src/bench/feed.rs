@@ -1,4 +1,5 @@
-//! Changes as lines of JSON: against Debezium, from a commit to its reader, and into Kafka.
+//! Benchmarks change feeds: their throughput compared with Debezium, the latency from a commit to a reader,
+//! and publishing to Kafka.
 
 use std::time::{Duration, Instant};
 
@@ -77,7 +78,7 @@ async fn open(sites: &Sites, query: &str) -> reqwest::Response {
     watch_for(PATIENCE, "the node serves the feed", served).await
 }
 
-/// Of a node that has just begun to read the binlog: capture is counted too.
+/// The node has just started to read the binlog, so capture is included in the time.
 async fn by_weft(sites: &Sites, prepared: &Prepared) -> CatchUp {
     let (node, began) = (sites.deployment.process(SH), Instant::now());
     let (before, memory) = (node.cpu_time(), node.watch_memory());
@@ -90,7 +91,7 @@ async fn by_weft(sites: &Sites, prepared: &Prepared) -> CatchUp {
     CatchUp { rows: prepared.rows, took, cpu, memory_mib: memory.most_mib() }
 }
 
-/// From its first change on, and without sending its lines anywhere.
+/// Debezium is timed from its first change, and sends its output nowhere.
 fn by_debezium(sites: &Sites, prepared: &Prepared) -> CatchUp {
     let told =
         debezium::read(sites.source.port(), "bench", &prepared.begin, prepared.rows, &["--quiet"]).remove(0);
@@ -98,7 +99,7 @@ fn by_debezium(sites: &Sites, prepared: &Prepared) -> CatchUp {
     CatchUp { rows: prepared.rows, took: time("took_ms"), cpu: time("cpu_ms"), memory_mib: 0 }
 }
 
-/// From the commit as its client hears of it.
+/// The latency is measured from the moment the client's commit is acknowledged.
 async fn delay_ms(sites: &Sites) -> f64 {
     let (mut answer, mut writer, mut took) =
         (open(sites, "after=now").await, sites.source.conn().await, Vec::new());

@@ -1,4 +1,5 @@
-//! What was measured, and what it is held against.
+//! The results of the benchmarks: repeated measurements with their median and range, and the targets that
+//! they should meet.
 
 use std::fmt;
 
@@ -76,7 +77,7 @@ impl Figure {
     }
 }
 
-/// With two or three digits that count; thousands apart.
+/// Formats a number with two or three significant digits and with thousands separators.
 pub fn number(value: f64) -> String {
     if value < 10.0 {
         return format!("{value:.2}").trim_end_matches('0').trim_end_matches('.').to_owned();

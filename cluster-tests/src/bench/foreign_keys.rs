@@ -1,4 +1,5 @@
-//! What foreign keys cost: while no parent is deleted, and when a delete cascades through a two-way channel.
+//! Benchmarks the cost of cascading foreign keys, both while no parent is deleted and when a delete cascades
+//! through a two-way channel.
 
 use super::backlog::Backlog;
 use super::figures::{Figure, Spread, Target};

@@ -1,5 +1,5 @@
-//! How long a single change takes: from the commit at the source, as its client hears of it, until the same client
-//! sees the row at the target.
+//! Measures the latency of single changes, from the acknowledged commit at the source until the same client
+//! sees the row at the target. It also provides a background load of inserts.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -59,8 +59,8 @@ pub struct InsertLoad {
 const CLIENTS: u64 = 4;
 
 impl InsertLoad {
-    /// `per_second`: of all clients together; None: as fast as the source commits. `number` tells loads at one
-    /// server apart.
+    /// `per_second` is the rate of all clients together, and `None` means as fast as possible. `number`
+    /// distinguishes several loads on one server.
     pub async fn start(source: &Server, number: u64, per_second: Option<f64>) -> InsertLoad {
         let (stop, written) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
         let mut clients = Vec::new();

@@ -1,4 +1,5 @@
-//! The lines of the table: what is held against what, in turn and several times.
+//! The main benchmark: native replication and Weft catch up with the same backlog in alternating rounds, each
+//! with its fastest degree of parallelism.
 
 use serde_json::{Value, json};
 
@@ -15,14 +16,14 @@ pub struct Race {
     pub flavour: Flavour,
     pub backlog: Backlog,
     pub durable: bool,
-    /// Of native replication: what was fastest when each was tried.
+    /// The fastest number of workers for native replication.
     pub workers: u32,
-    /// Of Weft's channel, likewise.
+    /// The fastest number of shards for Weft's channel.
     pub shards: u16,
     pub rounds: Vec<Round>,
 }
 
-/// Both, one right after the other.
+/// One run of native replication and one of Weft, directly after each other.
 #[derive(Debug)]
 pub struct Round {
     pub native: CatchUp,
@@ -57,8 +58,7 @@ fn best<T: Copy>(tried: &[(T, f64)]) -> T {
 }
 
 impl Race {
-    /// Runs so many rounds. `workers`: those of native replication, and `shards` of Weft's channel; None: each number
-    /// of them is tried before.
+    /// Runs the rounds. If `workers` or `shards` is `None`, the fastest number is found first.
     pub async fn run(
         prepared: &Prepared,
         durable: bool,
@@ -95,12 +95,12 @@ impl Race {
         format!("{:?} {safety}, {}", self.backlog, self.flavour.name())
     }
 
-    /// Of all rounds: something of the native run and of Weft's.
+    /// Returns the median and range of a value over all rounds.
     pub fn spread(&self, of: impl Fn(&Round) -> f64) -> Spread {
         Spread::of(self.rounds.iter().map(of))
     }
 
-    /// What is asked of this line.
+    /// Returns the results with their targets.
     pub fn figures(&self) -> Vec<Figure> {
         let is_mariadb = self.flavour.is_mariadb();
         let rate = match (self.backlog, self.durable) {

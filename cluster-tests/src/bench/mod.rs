@@ -1,10 +1,13 @@
-//! How fast changes get from one server to another: by the servers' own replication and by Weft, in the same
-//! run, on the same machine, with the same backlog. `make bench` runs it.
+//! The benchmarks that `make bench` runs. They compare Weft with native replication in the same run, on the
+//! same machine and with the same workload.
 //!
-//! [`backlog`] says what is written, [`prepared`] keeps the data directories from before and after, so that each
-//! run begins at the same state. [`native`] and [`weft`] catch up with it; [`lines`] holds them against each
-//! other. [`binlog`], [`capture`], [`copy`], [`feed`], [`two_ways`], [`foreign_keys`], [`delay`], [`scale`],
-//! [`traffic`] and [`distance`] measure what else is asked of Weft, and [`report`] and [`plot`] print what came out.
+//! [`backlog`] defines the workloads. [`prepared`] saves the data directories from before and after a
+//! workload, so that each run starts from the same state. [`native`] and [`weft`] catch up with it, and
+//! [`lines`] compares the two.
+//!
+//! [`binlog`], [`capture`], [`copy`], [`feed`], [`two_ways`], [`foreign_keys`], [`delay`], [`scale`],
+//! [`traffic`] and [`distance`] measure Weft's other performance targets. [`report`] and [`plot`] print the
+//! results.
 
 pub mod backlog;
 pub mod binlog;

@@ -1,4 +1,4 @@
-//! The servers' own replication.
+//! Sets up native MariaDB or MySQL replication and times it, as the baseline of the benchmarks.
 
 use std::time::{Duration, Instant};
 
@@ -24,7 +24,7 @@ pub async fn catch_up(prepared: &Prepared, durable: bool, workers: u32) -> Catch
     CatchUp { rows: prepared.rows, took, cpu, memory_mib: 0 }
 }
 
-/// Starts the replica of who listens there, and waits until it has the backlog; says how long it took.
+/// Starts `target` as a replica of the server at `port`, and returns how long it took to apply the backlog.
 async fn follow(prepared: &Prepared, port: u16, target: &Server, workers: u32) -> Duration {
     connect(prepared, port, target, workers).await;
     run(prepared, target).await
@@ -59,7 +59,7 @@ pub async fn replica(prepared: &Prepared) -> (Server, Server) {
     (source, target)
 }
 
-/// What the flavours say differently.
+/// The replication statements, which differ between MariaDB and MySQL.
 struct Words {
     /// By the source's port and the number of workers.
     connect: fn(u16, u32) -> String,

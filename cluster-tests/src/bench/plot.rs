@@ -1,11 +1,11 @@
-//! The figures as a picture: a bar for each, as long as it is to its target.
+//! Draws the benchmark results as an SVG bar chart, in which each bar shows a result relative to its target.
 
 use super::figures::{Figure, Target, number};
 
 const TEXT_WIDTH: f64 = 520.0;
 const BARS_WIDTH: f64 = 420.0;
 const LINE_HEIGHT: f64 = 24.0;
-/// The end of the picture, in targets.
+/// The right end of the axis, as a multiple of the target.
 const RATIO_MAX: f64 = 3.0;
 
 /// How well a value does: 1 is the target, more is better.

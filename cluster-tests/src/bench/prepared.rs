@@ -1,5 +1,5 @@
-//! A source with its backlog, and a target without it: kept as data directories, so that every run begins at the
-//! same state.
+//! Saves the data directories of a source that has a backlog and of a target that lacks it, so that every
+//! benchmark run starts from the same state.
 
 use std::path::PathBuf;
 
@@ -33,7 +33,8 @@ pub struct Prepared {
 }
 
 impl Prepared {
-    /// Makes the tables, keeps the target, writes so many percent of the backlog, and keeps the source.
+    /// Creates the tables, saves them as the target, writes `percent` percent of the backlog, and saves the
+    /// result as the source.
     pub async fn make(flavour: Flavour, backlog: Backlog, percent: u64) -> Prepared {
         Prepared::keep(server_with_tables(flavour, backlog).await, backlog, percent).await
     }
@@ -106,7 +107,7 @@ impl Prepared {
 
     async fn warm(&self, target: &Server) {
         self.checksums(target).await;
-        // Which reads the rows, and not the index beside them.
+        // This query reads the rows themselves, and not the secondary index.
         let column = self.backlog.indexed_column();
         let sums =
             self.backlog.tables().into_iter().map(|table| format!("SELECT SUM({column}) FROM {table}"));
@@ -121,10 +122,10 @@ impl Prepared {
         server.text(&format!("CHECKSUM TABLE {}", self.backlog.tables().join(", "))).await
     }
 
-    /// Holds all rows of the target against the source's.
+    /// Compares all rows of the target with the source's.
     ///
     /// # Panics
-    /// If they differ: then nothing was measured.
+    /// If they differ, because the measurement is then invalid.
     pub async fn assert_equal(&self, source: &Server, target: &Server) {
         let (is, has) = tokio::join!(self.checksums(source), self.checksums(target));
         assert_eq!(is, has, "the target differs from the source: what was measured is worth nothing");
@@ -137,29 +138,31 @@ async fn server_with_tables(flavour: Flavour, backlog: Backlog) -> Server {
     server
 }
 
-/// Has what is measured next pay for nothing that came before it.
+/// Flushes the disk and touches free memory, so that earlier work does not slow down the next measurement.
 pub(super) async fn settle() {
-    // The target would wait for the disk until what was written a moment ago is down.
+    // Otherwise the target would wait for the disk to write earlier data.
     let written = tokio::task::spawn_blocking(rustix::fs::sync).await;
     written.expect("writing what waits does not panic");
     let touched = tokio::task::spawn_blocking(touch_free_memory).await;
     touched.expect("there is memory");
 }
 
-/// Writes to memory that is free, and gives it back.
+/// Writes to free memory and releases it again.
 ///
-/// The host of a virtual machine takes what is free there, and the first writes to it afterwards cost up to ten times as
-/// much: they would count against whoever comes next, by what ran before.
+/// The host of a virtual machine reclaims free memory, and the first writes to it then cost up to ten times
+/// as much. That cost would be charged to whatever is measured next.
 fn touch_free_memory() {
     const TOUCHED_BYTES: usize = 2 << 30;
     drop(std::hint::black_box(vec![1_u8; TOUCHED_BYTES]));
 }
 
-/// Room for the tables, all of them open at once, and for more than a moment of writes before pages must go to disk.
+/// Sizes the server so that all tables fit in memory and can be open at once, and so that writes do not soon
+/// force pages to disk.
 pub fn with_room(options: ServerOptions) -> ServerOptions {
     let options = match options.flavour {
         Flavour::MariaDb | Flavour::MariaDb11 => options.arg("--innodb-log-file-size=256M"),
-        // It measures itself, as it does wherever nobody forbids it. A session has the open tables of one instance.
+        // The performance schema is on, as it is by default. A session uses only one instance of the table
+        // cache.
         Flavour::MySql => options
             .arg("--innodb-redo-log-capacity=256M")
             .arg("--performance-schema=ON")

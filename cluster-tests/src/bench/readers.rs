@@ -1,4 +1,4 @@
-//! What readers of a feed cost a channel, where both catch up with one backlog at once.
+//! Benchmarks how much the readers of a feed slow down a channel, when both catch up with the same backlog.
 
 use std::process::{Command, Stdio};
 use std::time::Instant;
@@ -20,7 +20,7 @@ const READERS: usize = 10;
 enum Beside {
     Nothing,
     Readers,
-    /// Programs that have nothing to do with Weft, and keep the processors from idling: what that alone costs.
+    /// Unrelated programs that keep the processors busy, as a control for the cost of that alone.
     Idlers,
 }
 

@@ -1,4 +1,4 @@
-//! The tables and the files that a run leaves.
+//! Writes the results of a benchmark run as Markdown tables, JSON and a chart.
 
 use std::fs;
 use std::path::Path;
@@ -13,7 +13,7 @@ use super::plot;
 #[derive(Debug, Default)]
 pub struct Report {
     pub races: Vec<Race>,
-    /// What is no race.
+    /// The results of all benchmarks other than the comparisons with native replication.
     pub others: Vec<Figure>,
 }
 
@@ -23,7 +23,7 @@ impl Report {
         races.chain(self.memory()).chain(self.others.iter().cloned()).collect()
     }
 
-    /// The most that a node held while it caught up, whatever with.
+    /// Returns the peak memory of any node while it caught up.
     fn memory(&self) -> Option<Figure> {
         let rounds: Vec<&Round> = self.races.iter().flat_map(|race| &race.rounds).collect();
         (!rounds.is_empty()).then(|| Figure {
@@ -84,7 +84,7 @@ impl Report {
     }
 }
 
-/// The median, and between what it lies.
+/// Formats the median with the minimum and maximum.
 fn range(spread: Spread) -> String {
     format!("{} ({} to {})", number(spread.median), number(spread.min), number(spread.max))
 }

@@ -1,4 +1,5 @@
-//! What grows with the deployment: a channel of many tables, and a ledger of many keys.
+//! Benchmarks large deployments: the CPU time of a channel with many tables, and the memory of a ledger with
+//! many keys.
 
 use super::backlog::Backlog;
 use super::figures::{Figure, Spread, Target};
@@ -7,11 +8,13 @@ use super::weft::{self, BenchWays};
 use crate::nodes::Deployment;
 use crate::servers::{Flavour, Server, ServerOptions};
 
-/// Backlogs B that are written here: each of the tables gets 500 rows, and what is done once for a table hardly counts.
+/// Backlog B is written this many times. Each table then gets 500 rows, so one-time work for each table
+/// hardly counts.
 const LENGTH: u64 = 5;
 
-/// CPU of single-row inserts into 1,000 tables, to that of as many into one. Their files do not grow: to extend 1,000
-/// small ones costs a server more than to extend a large one, whoever writes the rows.
+/// Compares the CPU time of single-row inserts into 1,000 tables with that of as many inserts into one. The
+/// files are grown beforehand, because extending 1,000 small files costs a server more than extending a large
+/// one.
 pub async fn tables(flavour: Flavour, percent: u64, rounds: u32) -> Vec<Figure> {
     let one = Prepared::make_grown(flavour, Backlog::B, LENGTH * percent).await;
     let many = Prepared::make_grown(flavour, Backlog::Spread, LENGTH * percent).await;
@@ -36,7 +39,7 @@ pub async fn tables(flavour: Flavour, percent: u64, rounds: u32) -> Vec<Figure> 
     ]
 }
 
-/// Memory of a node that has come to know ten million keys.
+/// Measures the memory of a node whose ledger has ten million keys.
 pub async fn ledger(percent: u64) -> Vec<Figure> {
     const TRANSACTIONS: u64 = 100;
     let source = Server::start(with_room(ServerOptions::new(1))).await;

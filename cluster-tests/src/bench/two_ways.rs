@@ -1,4 +1,5 @@
-//! What it costs that both sites may write: last-write-wins against one way, both directions at once, and merging.
+//! Benchmarks the cost of two-way replication: last-write-wins compared with a one-way channel, both
+//! directions at once, and the merge rule.
 
 use super::figures::{Figure, Spread, Target};
 use super::prepared::Prepared;
@@ -34,8 +35,8 @@ pub async fn measure(flavour: Flavour, percent: u64, rounds: u32) -> Vec<Figure>
     ]
 }
 
-/// What it costs to merge where no rows conflict, with each backlog. In A most updates are of rows that nobody has a
-/// version of, which are read.
+/// Measures the cost of the merge rule when no rows conflict. In backlog A, most updated rows have no known
+/// version, so the applier must read them.
 pub async fn measure_merging(
     flavour: Flavour,
     backlogs: &[Backlog],

@@ -1,4 +1,5 @@
-//! Weft: a node at each site, as users run it.
+//! Runs Weft for the benchmarks, with one real node at each of two sites, and measures the time, CPU and
+//! memory that catching up takes.
 
 use std::time::{Duration, Instant};
 
@@ -23,13 +24,13 @@ const SITES: [&str; 2] = ["sh", "bj"];
 /// Indexes of the nodes.
 pub const SH: usize = 0;
 pub const BJ: usize = 1;
-/// How often it is looked whether something began.
+/// The polling interval while waiting for something to start.
 const PAUSE: Duration = Duration::from_millis(5);
-/// How often it is looked whether the nodes are at work.
+/// The polling interval while waiting for the nodes to run.
 const LOOK: Duration = Duration::from_millis(20);
-/// How often it is looked at most while much is left to do: each look takes time from the nodes.
+/// The longest polling interval, used while much is left to do. Each poll takes time from the nodes.
 const FIRST_LOOKS: Duration = Duration::from_millis(100);
-/// The same shortly before the end, which is to be met.
+/// The shortest polling interval, used near the end so that it is timed precisely.
 const LAST_LOOKS: Duration = Duration::from_millis(2);
 
 /// Shards of the channel where their best number is not looked for.
@@ -81,7 +82,7 @@ impl BenchWays {
 
 /// Both servers, and a node beside each.
 pub struct Sites {
-    /// Before the servers, so that the nodes go first.
+    /// This field comes first, so that the nodes are dropped before their servers.
     pub deployment: Deployment,
     pub source: Server,
     pub target: Server,
@@ -193,8 +194,8 @@ pub async fn cascade_two_ways(prepared: &Prepared) -> TwoWayCascade {
     TwoWayCascade { there, back, rows_back: status.rows_applied + status.rows_skipped, ledger_keys }
 }
 
-/// Has a channel catch up with the source's backlog, once its direction into the target is resumed: as a replica that
-/// was stopped is started. The CPU is that of all, from the binlog on.
+/// Resumes a paused direction and measures how it catches up, just as a stopped replica would be started. The
+/// CPU time includes capture.
 pub async fn catch_up(prepared: &Prepared, durable: bool, ways: BenchWays, shards: u16) -> CatchUp {
     let sites = Sites::paused(prepared, durable, (ways, shards), "").await;
     let began = Instant::now();
@@ -251,7 +252,7 @@ impl Sites {
         let channel = BenchWays::Both.channel(prepared, SHARDS);
         let deployment = Deployment::new(&SITES, &[&source, &target], "", &channel);
         let mut sites = Sites::begin(prepared, source, target, deployment, &[SH]).await;
-        // Each while the other has no node. A pause outlives the node that it was said to.
+        // Each direction is paused while the other site has no node. A pause survives a restart of the node.
         sites.pause(SH, "bj.main").await;
         sites.deployment.kill9(SH);
         sites.begin_node(BJ);
@@ -278,8 +279,8 @@ impl Sites {
         assert!(status.is_success(), "{verb}: {status} {text}");
     }
 
-    /// Resumes the direction into the target; gives the rows per second once a third of the backlog is there: without
-    /// the round trips in which a line is opened and TCP finds out what it carries.
+    /// Resumes the direction into the target, and returns the rows per second after the first third of the
+    /// backlog. This excludes connection setup and TCP slow start.
     pub async fn rate_under_way(self, prepared: &Prepared) -> f64 {
         let ((file, begin), (last_file, end)) = (&prepared.begin, &prepared.end);
         assert_eq!(file, last_file, "the backlog fits one binlog file");
@@ -314,8 +315,8 @@ pub async fn catch_up_both(prepared: &Prepared) -> [f64; 2] {
     [there, back].map(|took| prepared.rows as f64 / took.as_secs_f64())
 }
 
-/// Nodes that are asked all the time are not to open a connection each time. They close those that are idle for five
-/// seconds.
+/// Returns a client that reuses connections for frequent polling. Nodes close a connection that is idle for
+/// five seconds.
 fn keeping_connections() -> reqwest::Client {
     let client = reqwest::Client::builder().pool_idle_timeout(Duration::from_secs(1));
     client.build().expect("no options that fail")
@@ -406,7 +407,7 @@ async fn wait_applied(deployment: &Deployment, node: usize, from: &str, end: &Bi
     }
 }
 
-/// Half of the time that the rest takes, at the pace so far. Both in bytes of the binlog.
+/// Returns half of the estimated remaining time. `done` and `rest` are bytes of binlog.
 fn until_next_look(elapsed: Duration, done: u64, rest: u64) -> Duration {
     let share = rest as f64 / done.max(1) as f64;
     Duration::try_from_secs_f64(elapsed.as_secs_f64() * share / 2.0)

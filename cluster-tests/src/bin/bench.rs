@@ -1,7 +1,7 @@
-//! `make bench`: measures native replication and Weft in one run, prints the table with the targets, and leaves it in
-//! `target/bench/` with the raw figures and a picture.
+//! The program behind `make bench`. It measures native replication and Weft in one run, prints the results
+//! with their targets, and saves them with the raw figures and a chart in `target/bench/`.
 //!
-//! `make bench ONLY="A B" FLAVOUR=mariadb ROUNDS=3 PERCENT=20` repeats some of it in a minute or two.
+//! `make bench ONLY="A B" FLAVOUR=mariadb ROUNDS=3 PERCENT=20` repeats a part of it in a minute or two.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -201,7 +201,7 @@ async fn main() -> ExitCode {
     for part in args.parts() {
         for flavour in args.flavours() {
             measure(&args, part, flavour, &mut report).await;
-            // Each time: a run takes an hour, and what is measured stays if a later part fails.
+            // The report is written after each part, because a run takes an hour and a later part may fail.
             if let Err(error) = report.write(&directory) {
                 eprintln!(
                     "cannot write {}: {error}; free space there, or make it writable",

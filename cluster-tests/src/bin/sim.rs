@@ -1,7 +1,8 @@
-//! Runs seeds of the simulation.
+//! The command line of the simulator, which runs real nodes on models of the network, clocks, disks and
+//! databases.
 //!
-//! `sim --seed 7 --verbose` prints what happens in one run; `sim --seeds 0..1000` runs many, of every scene and
-//! shape, and prints what they came to.
+//! `sim --seed 7 --verbose` prints everything that happens in one run. `sim --seeds 0..1000` runs many seeds,
+//! with all scenes and topologies, and prints their results.
 
 use std::ops::Range;
 use std::process::ExitCode;

@@ -1,4 +1,5 @@
-//! A case: tables, and what is written into them at each side.
+//! The description of one differential test case: its tables, and the DDL and writes of each site, divided
+//! into phases. It renders them as SQL, without the parts that shrinking has removed.
 
 mod channel;
 pub mod schema;
@@ -11,8 +12,8 @@ pub use channel::{CaseDirection, CaseWays, Channel, Precedence};
 use schema::{Ddl, KeyKind, Table, TableChange, VAST};
 use statement::CaseStatement;
 
-/// Something that a smaller case may leave out. Numbered through a case, so that what is left out of
-/// it is a set of numbers and nothing is ever renumbered.
+/// A part of a case that shrinking may remove. Parts are numbered once for the whole case, so a smaller case
+/// is just a set of removed numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CasePart(pub u32);
 
@@ -44,7 +45,7 @@ impl Side {
     }
 }
 
-/// How rows get into the other side's tables.
+/// How the applier writes rows into the other site's tables.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Path {
     /// The tables are alike.
@@ -53,7 +54,7 @@ pub enum Path {
     Sql,
 }
 
-/// Which rows the sides write: that says what is known of the end, beyond that all are equal.
+/// Which rows the sites write. This determines what can be checked at the end, apart from equality.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CaseRows {
     /// Any.
@@ -62,7 +63,8 @@ pub enum CaseRows {
     Own,
     /// The same ones, and none goes or moves. `n` is a sum that only upserts add to: it ends as what all sides added.
     Counted,
-    /// Any, and in the last phase while no node runs: each ends as the side left it that the channel's rule prefers.
+    /// Any rows, written in the last phase while no node runs. Each must end as the site that the conflict
+    /// rule prefers left it.
     Contested,
 }
 
@@ -85,7 +87,7 @@ pub enum TransactionEnd {
     Each,
 }
 
-/// What happens between two changes of the tables.
+/// One round of DDL, followed by writes.
 #[derive(Debug, Clone)]
 pub struct CasePhase {
     /// First of all, at all sides.
@@ -100,11 +102,11 @@ pub struct CasePhase {
     pub early: usize,
     /// Single statements that a side which is not early runs before the writes all the same.
     pub ahead: Vec<(Side, CasePart)>,
-    /// Whether the tables stay different behind the writes until nobody writes to them any more.
+    /// Whether the definitions stay different after the writes, until replication has become idle.
     pub lingers: bool,
     /// No node runs while the phase is written, nor until the tables are altered for the next one.
     pub unread: bool,
-    /// Behind the writes, which are on their way then.
+    /// What is killed after the writes, while they are still in flight.
     pub killed: Option<(Side, Victim)>,
     /// Before each transaction, so that what the other side makes of the last one may be on its way.
     pub pause: Duration,
@@ -125,7 +127,7 @@ pub enum Victim {
 #[derive(Debug, Clone)]
 pub struct Case {
     pub seed: u64,
-    /// Of servers and sessions.
+    /// The time zone of servers and sessions.
     pub zone: &'static str,
     pub channel: Channel,
     pub path: Path,
@@ -169,7 +171,8 @@ impl Case {
         is_own_parent || self.rows == CaseRows::Shared && self.writer().is_none()
     }
 
-    /// Whether a side that does not merge may keep a value that a third one's change lacks, and write it again.
+    /// Whether a site that does not merge may make a compensating write for a column that a third site's
+    /// change lacks.
     pub fn may_answer_beside_a_merge(&self) -> bool {
         let mut changes = self.phases.iter().flat_map(|phase| &phase.ddl).map(|ddl| &ddl.change);
         self.channel.ways == CaseWays::Mesh

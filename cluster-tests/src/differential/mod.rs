@@ -1,9 +1,9 @@
-//! Random schemas and statements, applied on two or three sides that replicate to each other: whatever differs
-//! in the end is a fault.
+//! Differential tests. They run random schemas and statements on two or three real sites that replicate to
+//! each other, and any difference at the end is a bug.
 //!
-//! [`generate`] draws a [`case::Case`] from a seed, [`bench`] runs it on fresh tables of servers
-//! and nodes that stay up for many cases, and compares by the servers' own `SELECT`; [`shrink`] leaves
-//! out what a difference does not need; [`report`] prints what is left.
+//! [`generate`] creates a [`case::Case`] from a seed. [`bench`] runs it on fresh tables, with servers and
+//! nodes that stay up for many cases, and compares the sites with `SELECT`. [`shrink`] reduces a failing
+//! case, and [`report`] prints what is left.
 
 pub mod bench;
 pub mod case;

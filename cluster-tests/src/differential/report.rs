@@ -1,4 +1,5 @@
-//! A case and its difference in words.
+//! The ways in which a differential test case can fail, and the printing of a failure together with its SQL
+//! script.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -42,7 +43,7 @@ pub enum Difference {
 }
 
 impl Difference {
-    /// What kind it is: that of a smaller case is to be the same.
+    /// Returns the kind of failure. A shrunk case must fail in the same way.
     pub fn kind(&self) -> String {
         match self {
             Difference::Rows { .. } => "rows".to_owned(),
@@ -56,7 +57,7 @@ impl Difference {
             Difference::Verify(_) => "verify".to_owned(),
             Difference::Refused(_) => "refused".to_owned(),
             Difference::Panicked(_) => "panicked".to_owned(),
-            // Positions, tables and values of it are others.
+            // The positions, tables and values in the reason vary between runs.
             Difference::Stopped(reason) => {
                 let words =
                     reason.split(' ').filter(|word| word.bytes().all(|byte| byte.is_ascii_lowercase()));
@@ -72,8 +73,8 @@ impl Difference {
         matches!(self, Difference::Stopped(_) | Difference::NotArriving(_))
     }
 
-    /// Whether smaller cases can be looked for: a node that panicked once has failed its test, and what has no end would go on
-    /// beside them.
+    /// Returns whether the case can be shrunk. A node that panicked has already failed its test, and endless
+    /// writes would disturb the smaller cases.
     pub fn shrinks(&self) -> bool {
         !matches!(self, Difference::Panicked(_) | Difference::Verify(_) | Difference::Endless(_))
     }

@@ -1,4 +1,5 @@
-//! Many cases, one after the other.
+//! Runs a series of differential test cases, chosen by environment variables, and shrinks and reports the
+//! first one that fails.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +12,7 @@ use crate::servers::Flavour;
 use crate::unjudged;
 
 const SHRINKING: Limits = Limits { tries_max: 300, time_max: Duration::from_secs(120) };
-/// What hangs on who comes first may need more than one run to appear.
+/// A race may need more than one run to appear.
 const RUNS_A_TRY: u32 = 2;
 
 /// Which cases.
@@ -19,11 +20,11 @@ const RUNS_A_TRY: u32 = 2;
 pub struct CaseRounds {
     first_seed: u64,
     until: Until,
-    /// How often each runs: what hangs on who comes first does not appear each time.
+    /// How often each case runs, because a race does not appear every time.
     times: u64,
     /// From one seed to the next.
     step: usize,
-    /// Cases in others are passed over.
+    /// Cases with other channels are skipped.
     channels: Vec<Channel>,
 }
 

@@ -1,4 +1,4 @@
-//! Leaves out of a case what its difference does not need.
+//! Shrinks a failing differential test case, by removing every part that the failure does not need.
 
 use std::time::{Duration, Instant};
 
@@ -11,9 +11,9 @@ pub struct Limits {
     pub time_max: Duration,
 }
 
-/// Leaves out as much as `differs` allows, in halves, quarters and so on of each level; the levels come
-/// from large parts to small ones. `text` is what a case comes to: what leaves nothing more out is not
-/// tried. What is found when a limit is met is the answer.
+/// Removes as much as `differs` allows, trying halves, quarters and so on of each level. The levels go from
+/// large parts to small ones. `text` renders a case, so that removals without an effect are not tried. When a
+/// limit is reached, the best result so far is returned.
 pub async fn shrink(
     levels: &[Vec<CasePart>],
     limits: Limits,

@@ -1,4 +1,5 @@
-//! A machine of the network, as far as its network goes.
+//! A host of a test network: a network namespace with its own address, in which tests start servers and
+//! nodes.
 
 use std::net::Ipv4Addr;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
@@ -19,7 +20,7 @@ pub struct NetworkHost {
 }
 
 impl NetworkHost {
-    /// Makes the host and hangs it on its site's bridge.
+    /// Creates the host and connects it to its site's bridge.
     pub(super) fn attach(site: u8, number: u8, address: Ipv4Addr) -> NetworkHost {
         let namespace = namespace().expect("one was made before");
         let place = format!("/proc/{}/fd/{}", std::process::id(), namespace.as_raw_fd());

@@ -1,5 +1,5 @@
-//! The long way between sites: every packet of it passes this process, which is late with it or loses it. The
-//! kernel's own means for that (netem) is missing from many.
+//! Emulates the wide-area link between the sites of a test network. Every packet passes through a TUN device
+//! in this process, which delays or drops it. Many kernels lack netem, which would do the same.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -19,8 +19,8 @@ const BYTES_MAX: usize = 65_536;
 const TUNSETIFF: Opcode = opcode::write::<i32>(b'T', 202);
 /// IP packets, and nothing before them.
 const TUN_WITHOUT_HEADER: i16 = 0x0001 | 0x1000;
-/// No packet is quicker. What comes meanwhile goes on together: this process woken for each packet alone would take
-/// more of the processor than what is measured over the line.
+/// The minimum delay. Packets that arrive within it are forwarded together, because waking for each one would
+/// cost more CPU time than what is being measured.
 const DELAY_MIN: Duration = Duration::from_micros(200);
 
 /// Beginning of the kernel's `struct ifreq`, and its size.

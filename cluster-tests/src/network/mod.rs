@@ -1,10 +1,10 @@
-//! Networks of a test's own, made of the kernel's network namespaces: sites a distance apart, and lines that can
-//! be cut one way or both.
+//! Private networks for tests, built from Linux network namespaces. They put sites far apart, and can cut
+//! links in one or both directions.
 //!
-//! The test's thread moves into a namespace of its own, where each site is a bridge and each [`NetworkHost`] hangs on one
-//! of them. Within a site the kernel carries packets; those between sites pass the [`SiteLine`], which delays and
-//! loses some. No namespace has a name, so that all of it ends with the test process and nothing else on the
-//! machine is touched.
+//! The test's thread moves into its own namespace, where each site is a bridge and each [`NetworkHost`] is
+//! connected to one bridge. The kernel carries packets within a site. Packets between sites pass the
+//! [`SiteLine`], which delays and drops some. No namespace has a name, so everything ends with the test
+//! process, and nothing else on the machine is touched.
 
 mod host;
 mod line;
@@ -29,11 +29,12 @@ pub struct Network {
 }
 
 impl Network {
-    /// Lays a network of so many sites for `test`, which has to run on one thread: that of the caller stays in
-    /// the network. None where the rights or programs are missing, and says that the test is skipped.
+    /// Creates a network with this many sites. The test must run on one thread, because the calling thread
+    /// stays in the network. If privileges or programs are missing, it reports that `test` is skipped and
+    /// returns `None`.
     ///
     /// # Panics
-    /// With `CI=true` instead.
+    /// Instead of skipping, if `CI=true`.
     pub fn lay(test: &str, sites: u8) -> Option<Network> {
         match Network::try_lay(sites) {
             Ok(network) => Some(network),
@@ -86,7 +87,7 @@ impl Network {
         host
     }
 
-    /// From now on nothing of what `from` sends reaches `to`. What they have open stays open, and silent.
+    /// Drops all packets from `from` to `to`. Their connections stay open but silent.
     pub fn cut(&self, from: &[&NetworkHost], to: &[&NetworkHost]) {
         for host in to {
             let drop = |from: &&NetworkHost| format!("iptables -w -A INPUT -s {} -j DROP\n", from.address);
@@ -100,7 +101,7 @@ impl Network {
         self.cut(others, some);
     }
 
-    /// Mends all cuts.
+    /// Restores all links.
     pub fn heal(&self) {
         self.hosts.iter().for_each(|host| host.run("iptables -w -F INPUT"));
     }

@@ -1,4 +1,4 @@
-//! Nodes on machines of their own, as far as disk and clock go.
+//! Starts test nodes with a small private disk that can be filled, or with a clock that can be shifted.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
@@ -8,7 +8,7 @@ use std::process::Command;
 use super::Deployment;
 use crate::process::{MovableClock, on_small_disk};
 
-/// A file that takes all the room there was on a disk, until it is dropped.
+/// A file that occupies all free space on a disk, until it is dropped.
 pub struct Filled(PathBuf);
 
 impl Drop for Filled {

@@ -1,4 +1,4 @@
-//! The released programs, whose nodes and data this build takes over.
+//! Finds and unpacks the binaries of earlier releases, for tests of upgrades and of stored data.
 
 use std::env::consts::ARCH;
 use std::fs::{File, Permissions};
@@ -39,7 +39,7 @@ fn unpack(packed: &Path, name: &str) -> PathBuf {
     let unpacked = program().with_file_name(name);
     if !unpacked.exists() {
         let directory = unpacked.parent().expect("a program is in a directory");
-        // Others may do the same now: whoever comes last replaces what is the same.
+        // Other tests may unpack it at the same time. Replacing their identical file is harmless.
         let mut file = tempfile::NamedTempFile::new_in(directory).expect("the build can be written");
         let from = File::open(packed).expect("it is there");
         zstd::stream::copy_decode(from, &mut file).expect("it is whole");

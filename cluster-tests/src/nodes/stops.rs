@@ -1,4 +1,4 @@
-//! Waiting for a stop by its code.
+//! Lets a test wait until a direction has stopped with an expected stop code and reason.
 
 use std::fmt::Debug;
 

@@ -1,4 +1,5 @@
-//! Where a server lives, and the sweeping up after test processes that were killed.
+//! Creates the temporary directories of test servers, and removes those that killed test processes left
+//! behind.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! The servers that tests run on, and where their programs are.
+//! The server flavours that tests run on (MariaDB 10.11, MariaDB 11.8 and MySQL 9), the locations of their
+//! programs, and macros that generate a test for each flavour.
 
 use std::process::Command;
 
@@ -31,11 +32,10 @@ impl Flavour {
         self != Flavour::MySql
     }
 
-    /// Whether it is there to run `test` on. Says that the test is skipped where it is not; where the
-    /// tests decide about a change (`CI=true`) that is an error for MySQL.
+    /// Returns whether this flavour is installed. If it is not, this reports that `test` is skipped.
     ///
     /// # Panics
-    /// With `CI=true` and no MySQL.
+    /// If MySQL is missing and `CI=true`.
     pub fn is_there(self, test: &str) -> bool {
         let Some(unpacked) = self.unpacked() else { return true };
         if unpacked.is_there() {

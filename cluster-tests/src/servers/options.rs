@@ -1,4 +1,5 @@
-//! How a server is started.
+//! Builds the command line of a MariaDB or MySQL test server, with defaults that Weft accepts and that start
+//! quickly.
 
 use std::path::Path;
 use std::process::Command;
@@ -184,7 +185,8 @@ impl ServerOptions {
     }
 }
 
-/// Half of what a start costs is the first touch of buffers that no test fills.
+/// Returns arguments that shrink buffers which no test fills. Touching them for the first time is half the
+/// cost of a start.
 fn thrifty_args(flavour: Flavour) -> &'static [&'static str] {
     match flavour {
         Flavour::MariaDb => &["--key-buffer-size=64K", "--aria-pagecache-buffer-size=4M"],

@@ -1,4 +1,5 @@
-//! The data directories that all servers are copied from: initialised once a machine and flavour.
+//! Creates the template data directories from which all test servers are copied. Each flavour's template is
+//! initialized once on a machine.
 
 use std::fs::{self, File};
 use std::io::{Seek, Write};
@@ -80,8 +81,8 @@ fn cache_directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/weft-test-cache")
 }
 
-/// Names the server's program and the layout: another one gets another template. To ask it for its version would load it once
-/// more at each start.
+/// Derives the template's name from the server's program and layout, so that a change of either creates a new
+/// template. Asking for the version instead would run the program once more at each start.
 fn template_name(flavour: Flavour) -> String {
     let command = flavour.server();
     // It is the loader's argument, where it has one.

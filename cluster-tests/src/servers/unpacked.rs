@@ -1,4 +1,5 @@
-//! Servers in directories of their own, where scripts of this repository put them.
+//! Locates and runs the servers that this repository's install scripts unpack into their own directories,
+//! outside the system's packages.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

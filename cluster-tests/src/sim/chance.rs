@@ -1,7 +1,8 @@
-//! All chance of a run comes from its seed, also what the libraries ask the operating system for.
+//! Makes all randomness of a simulation run come from its seed, including what libraries request from the
+//! operating system.
 //!
-//! Hash maps, `tokio::select!` and waits of random length begin with bytes of `getrandom`. This file puts its own in
-//! the place of the C library's: on the thread of a run they are drawn from the seed.
+//! Hash maps, `tokio::select!` and random backoffs are seeded by `getrandom`. This file overrides the C
+//! library's function, so that on the thread of a run the bytes come from the seed.
 
 use std::cell::RefCell;
 use std::ffi::c_long;
@@ -16,8 +17,8 @@ thread_local! {
     static CHANCE: RefCell<Option<StdRng>> = const { RefCell::new(None) };
 }
 
-/// Runs on a thread of its own, to which the operating system's chance comes from the seed. Some libraries also
-/// count through the life of a process: only the first run of a process is the same every time.
+/// Runs the closure on its own thread, whose randomness comes from the seed. Some libraries also keep
+/// process-wide counters, so only the first run of a process is reproducible.
 pub fn with_seed<T: Send + 'static>(seed: u64, run: impl FnOnce() -> T + Send + 'static) -> T {
     let seeded = move || {
         CHANCE.set(Some(StdRng::seed_from_u64(seed)));
@@ -26,13 +27,13 @@ pub fn with_seed<T: Send + 'static>(seed: u64, run: impl FnOnce() -> T + Send + 
     thread::spawn(seeded).join().unwrap_or_else(|panic| resume_unwind(panic))
 }
 
-/// Fills the bytes from the seed; false: this is the thread of no run.
+/// Fills the buffer from the seed. Returns false if this thread belongs to no run.
 fn draw(buffer: *mut u8, length: usize) -> bool {
     let drawn = CHANCE.try_with(|chance| {
         let mut chance = chance.try_borrow_mut().ok()?;
         let chance = chance.as_mut()?;
         if length > 0 {
-            // SAFETY: who asks for chance gives a place for so much of it.
+            // SAFETY: the caller of `getrandom` provides a writable buffer of this length.
             let bytes = unsafe { std::slice::from_raw_parts_mut(buffer, length) };
             chance.fill_bytes(bytes);
         }

@@ -1,5 +1,5 @@
-//! What happened in a run, by name: a suite whose seeds never reach a situation proves nothing about
-//! it.
+//! Counts the notable situations that a simulation run reached, such as a lost acknowledgement. Tests require
+//! them, because seeds that never reach a situation prove nothing about it.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -191,7 +191,7 @@ impl Coverage {
         SEEN.take()
     }
 
-    /// Reads what one was displayed as.
+    /// Parses the output of `Display`.
     pub(super) fn read(line: &str) -> Coverage {
         let count = |word: &str| {
             let (name, times) = word.split_once('=')?;

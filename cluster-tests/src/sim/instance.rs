@@ -1,4 +1,5 @@
-//! An instance: the server that answers at its address, what Weft keeps in it, and what it has lost.
+//! A simulated instance: the model server that is currently at its address, the state that Weft stores in it,
+//! and the commits that crashes and promotions have lost.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -14,7 +15,7 @@ use super::row::{RowPlace, TABLES};
 use super::time::{MachineClock, now_ms};
 use super::topology::InstancePlace;
 
-/// Sessions whose client is gone without a word end after so many milliseconds.
+/// A session whose client vanished without closing it ends after this many milliseconds.
 const ABANDONED_MS: u64 = 15_000;
 /// Between the ids of two servers of one instance: more than any instance's id.
 const SERVER_ID_STEP: u32 = 100;
@@ -29,11 +30,11 @@ pub struct Instance {
     server: Arc<Mutex<ModelServer>>,
 }
 
-/// What is behind the address.
+/// The server at the instance's address, with its injected faults.
 #[derive(Default)]
 pub struct ModelServer {
     pub database: Database,
-    /// Who answered before, and still serves the dumps that were open.
+    /// The former primary, which still serves the dumps that were open.
     pub retired: Option<Database>,
     pub capture: Option<CaptureStart>,
     /// By channel.
@@ -54,19 +55,19 @@ pub struct ModelServer {
     pub dumps_cut: u64,
     /// Dumps of this server that began by GTID.
     pub dumps_by_gtid: u32,
-    /// So many transactions are never lost.
+    /// This many transactions are durable.
     pub synced: usize,
-    /// So many were sent to some dump.
+    /// This many transactions were sent to some dump.
     pub sent: usize,
-    /// What crashes and promotions took.
+    /// The transactions that crashes and promotions have lost.
     pub lost: Vec<Logged>,
     /// What all servers before this one logged, at their places.
     pub logged_before: Vec<Logged>,
-    /// Some of that was sent to a dump: capture may stop.
+    /// Whether a lost transaction had been sent to a dump, so that capture may stop.
     pub is_set_back: bool,
     /// So many transactions are in no binlog file any more.
     pub purged: usize,
-    /// Each time that capture began anew.
+    /// One entry for each time that capture restarted after a gap.
     pub gap_ends: Vec<GapEnd>,
     /// Rows were committed here that the ledger of this other server had decided.
     pub decided_by: Option<u32>,
@@ -74,7 +75,7 @@ pub struct ModelServer {
     abandoned: Vec<(u64, SessionId)>,
 }
 
-/// Where capture began anew.
+/// The point at which capture restarted after a gap.
 #[derive(Debug, Clone, Copy)]
 pub struct GapEnd {
     pub epoch: u32,

@@ -1,22 +1,24 @@
-//! Whole deployments in one thread: the real nodes on a network, clocks, disks and databases that are models.
+//! The deterministic simulator. It runs whole deployments in one thread, with the real node code on models of
+//! the network, clocks, disks and databases.
 //!
-//! Each node has a runtime of its own, whose time stands still until the run lets a tick pass. So a node can be
-//! killed at any await, or stopped while the others go on, and the same seed gives the same run.
+//! Each node has its own runtime, whose time advances only when the run grants it a tick. A node can
+//! therefore be killed at any await point, or frozen while the others continue, and the same seed always
+//! gives the same run.
 //!
-//! | part | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | [`setup`], [`topology`] | what a seed makes of a scene and a shape: sites, channels, load, faults |
-//! | [`world`] | a run: applications write, faults strike, sites join and leave; then quiet |
-//! | [`oracle`] | what must hold |
-//! | [`mutation`] | lies of the models, which prove that the oracles can fail |
-//! | [`coverage`] | which situations a run reached |
-//! | `node` | the process of a node, wired as `weft node` wires it, and its disk |
-//! | `services` | repair, feeds and the archive, as a node runs them beside replication |
-//! | `ports` | an instance as source and target of the actors |
-//! | `instance`, [`database`], [`row`] | who answers at an instance's address; a server's rows, locks and binlog |
-//! | `schema` | the foreign keys of a run |
-//! | `net`, `time`, `chance` | the network, the clocks, and all randomness |
-//! | [`seeds`] | many runs, a process each |
+//! | [`setup`], [`topology`] | Derive the sites, channels, load and faults from a seed, a scene and a shape. |
+//! | [`world`] | Runs the load and the faults, and then waits for the sites to converge. |
+//! | [`oracle`] | Checks the invariants. |
+//! | [`mutation`] | Lists deliberate bugs in the models, which prove that the oracles can fail. |
+//! | [`coverage`] | Counts the situations that a run reached. |
+//! | `node` | Wires a node's process as `weft node` does, and models its disk. |
+//! | `services` | Runs repair, feeds and the archive beside replication. |
+//! | `ports` | Implements the actors' source and target ports on a model instance. |
+//! | `instance`, [`database`], [`row`] | Model an instance, and a server's rows, locks and binlog. |
+//! | `schema` | Chooses the foreign keys of a run. |
+//! | `net`, `time`, `chance` | Model the network, the clocks and all randomness. |
+//! | [`seeds`] | Runs many seeds, each in its own process. |
 
 mod chance;
 pub mod coverage;

@@ -1,4 +1,5 @@
-//! Lies of the models. Each takes something essential away from the real actors, to prove that an oracle sees it.
+//! Deliberate bugs in the simulator's models. Each one deprives the real actors of something essential, so
+//! that a test can prove that an oracle detects it.
 
 /// What a model, or the wiring of the nodes, does wrong on purpose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]

@@ -1,4 +1,4 @@
-//! Rows of the simulation, their images and their keys.
+//! The rows and tables of the simulator, with their binlog row images and key hashes.
 
 use std::ops::Range;
 
@@ -23,7 +23,7 @@ pub const WITH_UNIQUE: TableId = 1;
 /// Of a bitmap of the columns, the unique one: no other may be NULL.
 pub const UNIQUE_BIT: u8 = 1 << 2;
 
-/// From here on are the values that a row may be set to again and again.
+/// Values from this one up may be written more than once in a run.
 pub const AGAIN: u64 = 1 << 60;
 
 /// A row.
@@ -32,7 +32,7 @@ pub struct Row {
     pub id: u16,
     /// Value of the unique key, or the id of the parent; 0: NULL.
     pub unique: u16,
-    /// Below [`AGAIN`] never the same twice in a run, so that a change is known again wherever it turns up.
+    /// A value below [`AGAIN`] is unique in a run, so that a change can be recognized wherever it appears.
     pub value: u64,
 }
 
@@ -60,7 +60,7 @@ pub type RowPlace = (TableId, u16);
 
 /// The key of a row, as capture hashes it.
 pub fn key(table: TableId, id: u16) -> KeyHash {
-    // A number weighs the same in any column.
+    // A number has the same collation key in any column.
     let column = Column {
         name: String::new(),
         type_code: 0,

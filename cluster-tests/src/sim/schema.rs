@@ -1,4 +1,4 @@
-//! The foreign keys among the linked tables, which a seed draws.
+//! Chooses the random foreign keys between the simulator's linked tables.
 
 use rand::Rng;
 use rand::rngs::StdRng;

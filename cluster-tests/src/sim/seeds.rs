@@ -1,4 +1,5 @@
-//! Many seeds, each in a process of its own: only its first run is the same every time.
+//! Runs many simulator seeds in parallel. Each gets its own process, because only the first run of a process
+//! is reproducible.
 
 use std::ops::Range;
 use std::path::Path;

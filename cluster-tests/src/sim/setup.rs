@@ -1,4 +1,5 @@
-//! What kind of run a seed is: sites and their channels, the load, the faults.
+//! Derives the parameters of a simulation run from its seed and scene: the sites and channels, the load, and
+//! the faults.
 
 mod ddl_and_rules;
 
@@ -139,7 +140,7 @@ const MIXED_IN: [Scene; 8] = [
 /// The product's own: no run lasts for so long.
 const USUAL_WINDOW: Duration = Duration::from_secs(7 * 86_400);
 
-/// A run, as its seed has it.
+/// The parameters of a run.
 #[derive(Debug, Clone)]
 pub(super) struct Setup {
     pub scene: Scene,
@@ -156,12 +157,12 @@ pub(super) struct Setup {
     pub rule: Option<Rule>,
     /// `Repair`, `Feeds` or `Archive`, if the nodes run that beside replication.
     pub service: Option<Scene>,
-    /// Of each site.
+    /// The number of nodes at each site.
     pub nodes: usize,
     /// Instances of each site. Those of one number replicate to each other.
     pub groups: usize,
-    /// So long a node runs before the next one does. Statements and writers are slower by as much, so that a long
-    /// run has the races of a short one, and costs no more.
+    /// How long a node runs before the next one does. Statements and writers slow down in proportion, so a
+    /// long run has the same races as a short one, and costs no more.
     pub tick_ms: u64,
     /// When faults begin: before that there is nothing that could fail.
     pub calm_ms: u64,
@@ -172,11 +173,11 @@ pub(super) struct Setup {
     pub batch_rows: usize,
     pub window_units: usize,
     pub above_watermark: u64,
-    /// A larger transaction goes in parts; a row takes about a hundred.
+    /// A transaction above this size is split into parts. A row takes about a hundred bytes.
     pub spill_bytes: usize,
     /// Most ticks before a dump brings a commit: longer than some statements take, so that ledgers are late.
     pub dump_ticks: u64,
-    /// Of a pull.
+    /// The flow-control window of a pull.
     pub credit_bytes: u64,
     pub conflict_window: Duration,
     /// How long event buffers hold a frame; None: for ever.
@@ -184,10 +185,10 @@ pub(super) struct Setup {
     /// Ids and unique values that writers choose from at one time.
     pub ids: u16,
     pub unique_values: u16,
-    /// So often they have moved on to others before they come back to the first ones. A row that is left alone
-    /// keeps what went wrong with it, where the next write would hide that.
+    /// The number of id ranges through which writers cycle. A row that is left alone keeps the evidence of a
+    /// bug, which the next write would hide.
     pub eras: u16,
-    /// Of each instance.
+    /// The number of writers at each instance.
     pub writers: usize,
     /// Most ticks between two transactions of a writer.
     pub pause_ticks: u64,
@@ -195,13 +196,14 @@ pub(super) struct Setup {
     pub sets_again: bool,
     /// Sites write to different rows: no conflicts.
     pub apart: bool,
-    /// Most that something is on the way between two sites: the longer, the more changes cross.
+    /// The maximum delay between two sites. The longer it is, the more changes cross each other.
     pub distance_ms: u64,
     /// Most that a clock is ahead of the earliest one.
     pub skew_ms: u64,
-    /// On average.
+    /// The average time between faults.
     pub fault_every_ms: u64,
-    /// Few kinds of faults come, and often: each meets the recovery from the last, which is rare in a mix of all.
+    /// Whether only a few kinds of faults occur, and often. Each then hits the recovery from the previous
+    /// one, which is rare in a mix of all kinds.
     pub is_storm: bool,
     /// Chance that a session breaks at a statement.
     pub lose_connection: f64,

@@ -1,4 +1,5 @@
-//! Time: one for all on the thread of a run, and each machine's clock beside it.
+//! Simulated time: one true time for the whole run, and a clock for each machine that can be skewed or jump
+//! ahead.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use weft_core::time::Micros;
 
 /// All clocks begin about here.
 pub const BEGINNING: Micros = Micros::from_secs(1_700_000_000);
-/// So much is a clock ahead that has jumped: more than the conflict window of the product is long.
+/// How far a clock jumps ahead. This is longer than the product's conflict window.
 const JUMP_US: u64 = 12 * 86_400_000_000;
 
 thread_local! {

@@ -1,5 +1,5 @@
-//! Which sites have a channel with each other, as the configuration of one of them says. Mirrors
-//! `weft::config`.
+//! The simulator's topologies: which sites have a channel with each other, and which routes changes take. It
+//! mirrors the rules of `weft::config`.
 
 use std::collections::BTreeSet;
 
@@ -66,7 +66,7 @@ impl Shape {
     }
 }
 
-/// Which instance: those of one group replicate to each other. All names and ids follow from it.
+/// Identifies an instance by its site and group. The instances of one group replicate to each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct InstancePlace {
     pub site: usize,

@@ -1,5 +1,5 @@
-//! Every column type of MariaDB 10.11 and 11.8 and of MySQL 9.7 with values at its edges: what the round-trip tests
-//! write, and what the guide's table of types says (docs/reference/types.md).
+//! Every column type of MariaDB 10.11, MariaDB 11.8 and MySQL 9.7, with boundary values. The round-trip tests
+//! write these values, and the table in docs/reference/types.md is generated from this list.
 
 mod special;
 mod strings;

@@ -1,4 +1,4 @@
-//! Documents, vectors, shapes, and columns that the server fills in by itself.
+//! Test values for JSON, vector and spatial columns, and for columns that the server fills in itself.
 
 use super::{TypeColumn, TypeFamily, plain};
 use crate::servers::Flavour;

@@ -1,4 +1,4 @@
-//! Text in many character sets, and bytes.
+//! Test values for text columns in many character sets, and for binary columns.
 
 use super::{TypeColumn, TypeFamily, keyed, plain};
 use crate::servers::Flavour;

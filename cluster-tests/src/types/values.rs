@@ -1,4 +1,4 @@
-//! Numbers, times, labels, and the types of fixed form.
+//! Test values for numeric, temporal, `ENUM` and `SET` columns, and for other types with a fixed format.
 
 use super::{TypeColumn, TypeFamily, keyed, plain};
 use crate::servers::Flavour;

@@ -1,4 +1,5 @@
-//! Lines that are cut: one way and both, within a site and between sites, while all sites are written to.
+//! Tests network partitions in one or both directions, within a site and between sites, while all sites take
+//! writes.
 
 use std::time::{Duration, Instant};
 
@@ -93,7 +94,7 @@ async fn a_serving_node_that_is_cut_off_from_one_other_node_costs_no_more_than_i
     cluster.assert_whole().await;
 }
 
-/// Nothing within a site may hang on another one.
+/// Nothing within a site may depend on another site.
 #[tokio::test]
 async fn sites_that_were_cut_off_from_each_other_go_on_where_they_were_even_with_other_nodes() {
     let Some(places) = Places::lay("cuts between sites", 2) else { return };
@@ -105,7 +106,7 @@ async fn sites_that_were_cut_off_from_each_other_go_on_where_they_were_even_with
         let (here, there): (Vec<&NetworkHost>, Vec<&NetworkHost>) = (places.site(0), places.site(1));
         places.network.part(&here, &there);
         let began = Instant::now();
-        // Nodes of both sites begin anew and know nothing of each other.
+        // Nodes of both sites restart and know nothing of each other.
         for site in 0..2 {
             let victim = cluster.serving(site * NODES + round % NODES, site).await;
             cluster.deployment.kill9(victim);

@@ -1,4 +1,4 @@
-//! Databases that die, and replicas that take their place.
+//! Tests database crashes and replica promotions at sites with several nodes.
 
 use std::time::Duration;
 

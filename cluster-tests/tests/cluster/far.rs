@@ -1,4 +1,4 @@
-//! Three sites a long way apart: every packet between them is late, and some are lost.
+//! Tests three distant sites, whose links delay every packet and drop some, while nodes and a database fail.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Nodes of one site on a real server: one captures, the others follow, and they change places under load.
+//! Tests that nodes which swap the roles of capturing and following under load end with the same frames as a
+//! node that captured alone.
 
 use std::path::Path;
 use std::sync::Arc;

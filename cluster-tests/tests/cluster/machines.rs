@@ -1,4 +1,4 @@
-//! Machines that go wrong: disks that are full, and clocks that are moved by hours.
+//! Tests nodes whose disks fill up, or whose clocks jump by hours.
 
 use cluster_tests::nodes::{Filled, PATIENCE, has_small_disks};
 use cluster_tests::wait::wait_until;

@@ -1,4 +1,5 @@
-//! Sites of several nodes, and what may happen to them. `make faults` measures each fault several times.
+//! Fault tests of sites with several real nodes each. `make faults` repeats each fault and measures the
+//! recovery time.
 
 mod cuts;
 mod databases;

@@ -1,4 +1,5 @@
-//! Ten clients at each site write the same twenty rows, while nodes, databases and lines are cut.
+//! Tests that the merge rule keeps exact sums while ten clients at each site write the same twenty rows, and
+//! nodes, databases and links fail.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

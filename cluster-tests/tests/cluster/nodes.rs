@@ -1,4 +1,4 @@
-//! Nodes that die, stand still, or are restarted.
+//! Tests takeover within a site when nodes are killed, frozen, restarted or added.
 
 use std::time::{Duration, Instant};
 
@@ -63,7 +63,7 @@ async fn what_is_written_while_the_first_serving_node_is_dead_arrives_though_nob
     cluster.wait_ready().await;
 }
 
-/// The others stand still meanwhile, so that nobody misses it.
+/// The other nodes are frozen meanwhile, so that they do not notice its absence.
 #[tokio::test]
 async fn a_serving_node_that_is_back_at_once_with_an_empty_disk_yields_to_one_with_a_copy() {
     let mut cluster = Cluster::start().await;
@@ -130,7 +130,7 @@ async fn all_nodes_are_restarted_in_turn_under_load_and_hand_over_what_they_serv
     cluster.assert_whole().await;
 }
 
-/// What an operator says holds at the site, not at the node that he asked.
+/// An operator's command applies to the whole site, and not only to the node that received it.
 #[tokio::test]
 async fn a_pause_outlives_the_node_that_took_it_and_any_node_takes_the_resume() {
     let mut cluster = Cluster::start().await;
@@ -238,7 +238,8 @@ async fn a_new_configuration_is_applied_to_all_sites_while_they_run() {
     cluster.assert_whole().await;
 }
 
-/// The one that it knows is at the other site: it once founded a group of its own, and served the instance too.
+/// The only node that it knows is at the other site. Regression test: it bootstrapped a group of its own, and
+/// also served the instance.
 #[tokio::test]
 async fn a_node_that_knows_one_other_joins_the_site_and_copies_what_it_serves() {
     let mut cluster = Cluster::start().await;

@@ -1,4 +1,5 @@
-//! What operators have nodes do, and who gets to know it.
+//! Tests operators' commands at sites with several nodes: draining, commands without a majority, and repairs
+//! whose node dies.
 
 use cluster_tests::nodes::{PATIENCE, run_program};
 use cluster_tests::wait::{wait_until, watch_for};
@@ -46,7 +47,7 @@ async fn a_drained_node_follows_across_restarts_until_it_is_taken_back_and_every
     cluster.assert_whole().await;
 }
 
-/// Whoever is on call at night has one node of three, and must get on.
+/// An operator who has only one of three nodes left must still be able to act.
 #[tokio::test]
 async fn a_node_without_a_majority_does_what_it_can_and_its_site_hears_of_it_once_one_runs() {
     let mut cluster = Cluster::start().await;

@@ -1,4 +1,4 @@
-//! Nodes that are taken out of their site for good, and come back.
+//! Tests removing nodes from a site permanently, and adding them again.
 
 use cluster_tests::nodes::{PATIENCE, run_program};
 use cluster_tests::wait::wait_until;

@@ -1,4 +1,5 @@
-//! Nodes that cannot go over to what their site agreed on, and sites that agreed on different things.
+//! Tests configuration changes that go wrong: a node cannot use the agreed configuration, or two sites apply
+//! different ones.
 
 use cluster_tests::nodes::{Deployment, PATIENCE, run_program, wait_equal};
 use cluster_tests::servers::{Server, ServerOptions};
@@ -74,8 +75,8 @@ async fn of_two_configurations_that_were_applied_at_two_sites_the_later_one_hold
     wait_equal(&[&servers[0], &servers[1]], &["shop.t"]).await;
 }
 
-/// Such a node once went on with what was before, and never tried again: once it served, it skipped the changes of
-/// tables that it did not know.
+/// Regression test: such a node kept its old configuration and never retried. When it served, it skipped the
+/// changes of tables that it did not know.
 #[tokio::test]
 async fn a_node_that_cannot_use_what_was_agreed_leaves_its_work_to_others_until_it_can() {
     let mut cluster = Cluster::start().await;

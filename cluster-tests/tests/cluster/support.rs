@@ -1,4 +1,5 @@
-//! What these tests share: sites of three nodes, writers whose rows conflict, and the time until changes go on.
+//! Shared setup of the cluster tests: sites with three nodes each, conflicting writers, and measurement of
+//! the time until replication resumes.
 
 use std::time::{Duration, Instant};
 
@@ -23,7 +24,7 @@ pub fn rounds() -> usize {
 
 /// Sites with a server and [`NODES`] nodes each. Nodes are numbered through, those of the first site first.
 pub struct Cluster {
-    /// Before the servers, so that the nodes go first.
+    /// This field comes first, so that the nodes are dropped before their servers.
     pub deployment: Deployment,
     /// By site.
     pub servers: Vec<Server>,

@@ -1,4 +1,4 @@
-//! Sites of several nodes go over from the released build to this one.
+//! Tests a rolling upgrade from the released build to this one, at sites with several nodes.
 
 use cluster_tests::nodes::{PATIENCE, program, released, tail};
 use cluster_tests::wait::wait_until;

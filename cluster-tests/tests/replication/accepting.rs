@@ -1,4 +1,4 @@
-//! A channel for which `weft check` reports errors is refused until they are fixed or accepted.
+//! Tests that a channel for which `weft check` reports errors is refused until they are fixed or accepted.
 
 use weft_core::stop::StopCode;
 

@@ -1,4 +1,5 @@
-//! A direction that stops says what to do about it. Here somebody types just that, and rows arrive again.
+//! Tests the advice in stop messages. Each test causes a stop, does exactly what the message says, and checks
+//! that rows arrive again.
 
 mod binlogs;
 mod cases;

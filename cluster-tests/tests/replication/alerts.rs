@@ -1,4 +1,4 @@
-//! Real nodes tell a webhook and a mail relay of the test's own.
+//! Tests that real nodes deliver alerts to a fake webhook and a fake mail relay.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

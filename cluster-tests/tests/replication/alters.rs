@@ -1,4 +1,4 @@
-//! Tables that the sites alter at different times, or while no node reads them.
+//! Tests tables that the sites alter at different times, or while no node is running.
 
 use cluster_tests::nodes::PATIENCE;
 use cluster_tests::on_both_flavours;
@@ -39,7 +39,7 @@ async fn wait_both(pair: &Pair, sql: &str, rows: &[&str]) {
     }
 }
 
-/// A new label in front moved all numbers, and the old ones were read with the new labels: `open` arrived as `new`.
+/// Regression test: a new first ENUM label shifted all numbers, so that an old row's `open` arrived as `new`.
 #[tokio::test]
 async fn rows_from_before_an_alter_arrive_as_they_were_though_no_node_ran_meanwhile() {
     let tables = "CREATE TABLE label (id INT PRIMARY KEY, state ENUM('open','done'), days SET('mo','tu')); \
@@ -274,7 +274,7 @@ async fn a_text_that_a_number_would_not_give_back_waits_until_the_later_site_has
     }
 }
 
-/// Each was written as something else, without a word.
+/// Regression test: each of these values was silently changed.
 #[tokio::test]
 async fn a_value_that_the_target_would_bend_waits_until_it_has_room() {
     let tables = "CREATE TABLE t (id INT PRIMARY KEY, d DECIMAL(10,2), at DATETIME, e ENUM('a','b'), name VARCHAR(20) \

@@ -1,4 +1,5 @@
-//! Another server behind the source's address.
+//! Tests what happens when a promoted replica, or a server whose binlog was reset, appears at the source's
+//! address.
 
 use cluster_tests::nodes::{AnyGap, PATIENCE, wait_equal};
 use cluster_tests::oracle;
@@ -65,7 +66,7 @@ async fn a_replica_that_has_everything_takes_the_sources_place_and_nothing_is_lo
     assert_eq!((direction.transactions_applied, direction.state), (count, ChannelState::Running));
     assert!(direction.watermark.as_ref().is_some_and(|scn| scn.starts_with("00002-")), "{direction:?}");
 
-    // The target's node begins anew: what was applied under both epochs is not applied again.
+    // The target's node restarts, and must not apply again what was applied in either epoch.
     pair.deployment.kill9(BJ);
     pair.deployment.start(BJ);
     pair.sh.execute("UPDATE shop.t SET n = 1 WHERE id = 1").await;

@@ -1,5 +1,5 @@
-//! What keeps a node from starting: each in one line that says what, where and how to mend it, and
-//! with the documented exit status.
+//! Tests the errors that keep a node from starting. Each must be one line that says what is wrong, where, and
+//! how to fix it, and must have the documented exit status.
 
 use std::fs::Permissions;
 use std::net::TcpListener;
@@ -163,7 +163,7 @@ async fn a_data_directory_that_the_node_may_not_write_to_is_named() {
     let place = data.display().to_string();
     let words = ["data directory", &place, "Permission denied", "permission to write"];
     ends(command, &pair.deployment.config(), 1, &words);
-    // It is mended as the line says.
+    // The test fixes it as the message says.
     std::fs::set_permissions(data, Permissions::from_mode(0o755)).expect("it is the test's own");
     let mut pair = pair;
     pair.deployment.start_all().await;

@@ -1,4 +1,4 @@
-//! Changes were lost, and the direction says what is left to do: the steps of the guide, one by one.
+//! Tests resynchronization after changes were lost, following the manual's steps one by one.
 
 mod causes;
 mod tables;

@@ -1,5 +1,6 @@
-//! Foreign keys with `CASCADE` or `SET NULL`. If the server logs the rows that they change, those arrive like any others,
-//! and the target adds none of its own. The child modules test servers that do not log them.
+//! Tests foreign keys with `CASCADE` or `SET NULL`. If the server logs the rows that they change, those
+//! arrive like any others, and the target adds none of its own. The child modules test servers that do not
+//! log them.
 
 mod concurrent;
 mod large;

@@ -1,4 +1,5 @@
-//! A node starts with its ledger's checkpoint and its event buffer, whatever became of them.
+//! Tests that a node keeps its row versions when it restarts with a damaged or missing ledger checkpoint or
+//! event buffer.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Keys that Weft cannot compare as the server does, and keys that two servers compare differently.
+//! Tests keys in collations that Weft does not support, and keys whose collation differs between two servers.
 
 use cluster_tests::nodes::wait_equal;
 use cluster_tests::servers::{Flavour, Server};
@@ -17,7 +17,7 @@ fn alter(collation: &str) -> String {
     format!("ALTER TABLE shop.k MODIFY name VARCHAR(20) CHARACTER SET utf8mb4 COLLATE {collation}")
 }
 
-/// One that is not weighed.
+/// A collation for which Weft cannot compute collation keys.
 const STRANGE: &str = "utf8mb4_german2_ci";
 
 /// The same row had two hashes: each site decided it without the other's versions.

@@ -1,4 +1,5 @@
-//! What an operator says, and what goes on by itself.
+//! Tests the commands that pause, resume and skip in a direction, and the stops from which it recovers by
+//! itself.
 
 use std::time::{Duration, Instant};
 

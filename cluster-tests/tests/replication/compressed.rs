@@ -1,5 +1,4 @@
-//! What MySQL may be set to for smaller binlogs: whole transactions compressed, and updates of documents as
-//! differences.
+//! Tests MySQL's options for smaller binlogs: compressed transactions and partial JSON updates.
 
 use cluster_tests::nodes::{PATIENCE, run_program};
 use cluster_tests::servers::{Flavour, has_mysql};

@@ -1,4 +1,5 @@
-//! What a reader at the target may see, by the channel's consistency.
+//! Tests whether readers at the target can see partial transactions, for each `consistency` setting of a
+//! channel.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The web console in a real browser, over two real sites: runs the tests of `console-tests/`.
+//! Runs the browser tests in `console-tests/` against the web console of two real sites.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ const TABLES: &str = "CREATE DATABASE shop; \
 
 /// Two sites that a browser looks at.
 struct World {
-    /// Before the servers, so that the nodes go first.
+    /// This field comes first, so that the nodes are dropped before their servers.
     deployment: Deployment,
     servers: [Server; 2],
     /// Keeps what it was told to hold, such as the lock of a table.

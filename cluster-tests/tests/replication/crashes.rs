@@ -1,4 +1,5 @@
-//! Nodes and servers that die at any moment, under load.
+//! Tests that no change is lost or applied twice when nodes and servers are killed at random moments under
+//! load.
 
 use std::time::Duration;
 

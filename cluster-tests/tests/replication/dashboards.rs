@@ -1,4 +1,4 @@
-//! The folder `grafana/`: what promtool and Grafana's own schemas say of its files.
+//! Validates the files in `grafana/` with promtool and with Grafana's schemas.
 
 use std::env;
 use std::io::{self, ErrorKind, Write};

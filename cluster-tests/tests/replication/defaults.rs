@@ -1,4 +1,4 @@
-//! Values that look like a column's default, while only one site has that column.
+//! Tests values that look like a column's default, while only one site has that column.
 
 use cluster_tests::nodes::{PATIENCE, wait_equal};
 use cluster_tests::on_both_flavours;

@@ -1,4 +1,5 @@
-//! Random schemas and statements on two or three sides: nothing may differ in the end.
+//! Runs the differential tests, which apply random schemas and statements at two or three sites, on each
+//! combination of server flavours.
 
 use cluster_tests::differential::run::{CaseRounds, run, run_altered, run_on_three};
 use cluster_tests::servers::{Flavour, has_mysql};

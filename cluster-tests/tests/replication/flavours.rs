@@ -1,4 +1,5 @@
-//! Pairs of flavours: MySQL with MySQL and MariaDB 10.11 with 11.8 by replay, MariaDB with MySQL by SQL.
+//! Tests replication between pairs of server flavours. MySQL with MySQL, and MariaDB 10.11 with 11.8, replay
+//! row events. MariaDB with MySQL uses SQL.
 
 use cluster_tests::nodes::{PATIENCE, run_program};
 use cluster_tests::servers::{Flavour, Server};

@@ -1,4 +1,5 @@
-//! Tables that have more in the binlog than their server tells, or less.
+//! Tests tables whose binlog rows differ from their visible definition, such as those with hash keys, system
+//! versioning, functional indexes or an invisible primary key.
 
 use cluster_tests::nodes::{PATIENCE, run_program};
 use cluster_tests::servers::{Flavour, Server, has_mysql};
@@ -43,7 +44,7 @@ async fn unique_keys_over_long_values_are_fought_over_and_arrive() {
     pair.deployment.kill9(SH);
     pair.deployment.kill9(BJ);
     pair.sh.execute("INSERT INTO shop.l VALUES (10, 'same', 'x')").await;
-    // Whole seconds decide.
+    // Versions have whole seconds, so the next write must be in a later second.
     tokio::time::sleep(std::time::Duration::from_millis(1_100)).await;
     pair.bj.execute("INSERT INTO shop.l VALUES (20, 'Same', 'x')").await;
     pair.deployment.start_all().await;
@@ -115,7 +116,7 @@ async fn rows_go_both_ways(pair: &mut Pair) {
     pair.deployment.kill9(SH);
     pair.deployment.kill9(BJ);
     pair.sh.execute(&each("UPDATE TABLE SET v = 100 WHERE id = 1; DELETE FROM TABLE WHERE id = 2; INSERT INTO TABLE (id, v, mail) VALUES (5, 5, 'same')")).await;
-    // Whole seconds decide.
+    // Versions have whole seconds, so the next write must be in a later second.
     tokio::time::sleep(std::time::Duration::from_millis(1_100)).await;
     pair.bj.execute(&each("DELETE FROM TABLE WHERE id = 1; UPDATE TABLE SET v = 200 WHERE id = 2; INSERT INTO TABLE (id, v, mail) VALUES (6, 6, 'SAME')")).await;
     pair.deployment.start_all().await;

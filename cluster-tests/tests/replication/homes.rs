@@ -1,4 +1,4 @@
-//! Home maps on real servers: moves, the guard, misrouted writes and the conflict rule `home`.
+//! Tests home maps on real servers: moves, the guard, misrouted writes and the conflict rule `home`.
 
 mod sites;
 

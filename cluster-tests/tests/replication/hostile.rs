@@ -1,5 +1,5 @@
-//! Servers whose settings for all sessions would change what a statement does: the writer's sessions
-//! set everything themselves.
+//! Tests servers whose global settings would change the effect of statements. The applier's sessions must
+//! override all of them.
 
 use cluster_tests::servers::Server;
 

@@ -1,4 +1,4 @@
-//! Keys over a column prefix, and keys in collations for which Weft has no weights.
+//! Tests keys over a column prefix, and keys in collations for which Weft cannot compute collation keys.
 
 use std::time::Duration;
 
@@ -73,7 +73,7 @@ async fn clashes_keep_the_newer_row_and_other_spellings_are_repaired(flavour: Fl
     pair.deployment.terminate(BJ);
     let (newer, mut rows) = inserts(true);
     pair.sh.execute(&format!("{}; INSERT INTO shop.towns VALUES (30, 'Most')", inserts(false).0)).await;
-    // Whole seconds decide.
+    // Versions have whole seconds, so the next write must be in a later second.
     tokio::time::sleep(Duration::from_millis(1_100)).await;
     // The delete is of another row than the town of sh.main, although its key finds that town there.
     let gone =

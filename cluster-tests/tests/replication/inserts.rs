@@ -1,4 +1,5 @@
-//! Two sites insert different rows that want one key: one is gone, and an operator is told how to keep both.
+//! Tests two sites that insert different rows with the same key. One row loses, and the operator is told how
+//! to keep both.
 
 use std::time::Duration;
 
@@ -29,7 +30,7 @@ async fn inserts_that_meet_are_a_kind_of_their_own_and_the_advice_keeps_both_row
     pair.sh
         .execute("UPDATE shop.t SET customer = 'Ann'; INSERT INTO shop.t VALUES (2, 20, 'Bo'), (3, 30, 'Cy')")
         .await;
-    // Whole seconds decide.
+    // Versions have whole seconds, so the next write must be in a later second.
     tokio::time::sleep(Duration::from_millis(1_100)).await;
     pair.bj
         .execute("UPDATE shop.t SET customer = 'Di'; INSERT INTO shop.t VALUES (2, 21, 'Ed'), (4, 30, 'Flo')")
@@ -73,7 +74,7 @@ async fn an_evicted_row_is_shown_by_its_key_and_its_orphans_are_counted(flavour:
     let older = "INSERT INTO shop.page VALUES (1, 'a'), (3, 'b'), (5, 'c'); INSERT INTO shop.post VALUES (1); \
                  INSERT INTO shop.link VALUES (1, 'b')";
     pair.sh.execute(older).await;
-    // Whole seconds decide.
+    // Versions have whole seconds, so the next write must be in a later second.
     tokio::time::sleep(Duration::from_millis(1_100)).await;
     pair.bj.execute("INSERT INTO shop.page VALUES (2, 'a'), (4, 'b'), (6, 'c')").await;
     pair.deployment.start_all().await;

@@ -1,4 +1,4 @@
-//! Tables without a primary key: those with a `NOT NULL` unique key, and those with no key at all.
+//! Tests tables without a primary key: those with a `NOT NULL` unique key, and those with no key at all.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,4 @@
-//! Transactions that are too large for memory.
+//! Tests transactions that are too large for a node's memory, and that are therefore applied in parts.
 
 use std::time::Instant;
 

@@ -1,4 +1,4 @@
-//! What holds a direction back for the sake of its target.
+//! Tests the settings that slow a direction down to protect its target: `limit` and `replica_lag_max`.
 
 use std::time::{Duration, Instant};
 

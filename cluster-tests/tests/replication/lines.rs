@@ -1,4 +1,4 @@
-//! Log lines for programs.
+//! Tests that each line of a node's JSON log is one object without duplicate keys.
 
 use cluster_tests::collector::Collector;
 use cluster_tests::nodes::{PATIENCE, wait_equal};

@@ -1,4 +1,4 @@
-//! Sites that cannot hear each other for a while.
+//! Tests that sites keep taking writes while their link is down, and become equal afterwards.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! A load generator of the field, on both sides at once, over the same rows.
+//! Runs sysbench on the same rows at both sites at once, and measures how much the continuous comparison
+//! slows it down.
 
 use std::process::Command;
 use std::time::Duration;

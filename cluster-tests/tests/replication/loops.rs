@@ -1,4 +1,5 @@
-//! What must not happen while nobody writes.
+//! Tests that changes do not loop between sites. While no application writes, the binlogs may grow only by
+//! heartbeats.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! A target that lost its last commits: an older copy of its data is put back, as after a crash with
-//! relaxed durability or a restored backup. Its node remembers more than the server has.
+//! Tests servers that lose their last commits, as after a crash with relaxed durability or a restore from a
+//! backup. The tests put back an older copy of the data, so the node remembers more than the server has.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -280,7 +280,7 @@ async fn two_ways_a_server_that_lost_commits_stops_both_directions_and_says_so()
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    // What sh has from before is still there, and bj is not half mended.
+    // sh still has its earlier rows, and bj has not been partly repaired.
     wait_rows(&pair.sh, "SELECT COUNT(*) FROM shop.t", &["41"]).await;
     wait_rows(&pair.bj, "SELECT COUNT(*) FROM shop.t WHERE id <= 100", &["20"]).await;
 }

@@ -1,4 +1,4 @@
-//! Real nodes over real servers: what a deployment does.
+//! End-to-end tests of replication, with real `weft node` processes and real database servers.
 
 mod accepting;
 mod advice;

@@ -1,4 +1,5 @@
-//! Databases that are not plain servers of one's own: an account as Amazon RDS gives it, a Galera cluster, and an SQL proxy.
+//! Tests databases that are not plain self-hosted servers: an account with Amazon RDS's privileges, a Galera
+//! cluster, and an SQL proxy.
 
 use cluster_tests::disguise::SQL_PROXY;
 use cluster_tests::nodes::{Deployment, run_program, wait_equal};

@@ -1,6 +1,6 @@
-//! What MariaDB 11.4 and later write otherwise: events within a transaction do not say where they end, a very
-//! large transaction becomes a binlog file of its own, an ALTER may be logged when it begins, and updates and deletes have
-//! no generated columns.
+//! Tests the binlog changes of MariaDB 11.4 and later. Events within a transaction have no end position, a
+//! very large transaction becomes a binlog file of its own, an ALTER may be logged when it starts, and
+//! updates and deletes omit generated columns.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(250))";
 
-/// The dump is cut amid transactions of many events again and again: each time it begins anew at the place
-/// that was counted up to there.
+/// The dump is repeatedly cut in the middle of large transactions. Each time it must resume at the position
+/// that capture has computed.
 #[tokio::test]
 async fn every_row_of_mariadb11_arrives_once_though_the_dump_is_cut_amid_transactions() {
     if !Flavour::MariaDb11.is_there("the dump cut amid transactions") {
@@ -77,7 +77,7 @@ async fn a_transaction_that_became_a_binlog_file_goes_both_ways_and_is_a_place_t
     pair.bj.execute("INSERT INTO shop.t VALUES (100001, 'of bj')").await;
     wait_rows(&pair.sh, "SELECT v FROM shop.t WHERE id = 100001", &["of bj"]).await;
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
-    // The node begins anew in that file, behind the transaction.
+    // The node restarts in that file, after the transaction.
     pair.deployment.kill9(SH);
     pair.sh.execute("DELETE FROM shop.t WHERE id = 7").await;
     pair.deployment.start(SH);
@@ -181,7 +181,7 @@ async fn columns_that_updates_leave_out_are_computed_at_the_target() {
         pair.deployment.kill9(SH);
         pair.deployment.kill9(BJ);
         pair.sh.execute("UPDATE shop.c SET link = 'same', a = 31 WHERE id = 1").await;
-        // Whole seconds decide.
+        // Versions have whole seconds, so the next write must be in a later second.
         tokio::time::sleep(Duration::from_millis(1_100)).await;
         pair.bj.execute("UPDATE shop.c SET link = 'SAME', a = 33 WHERE id = 3").await;
         pair.deployment.start_all().await;

@@ -1,4 +1,4 @@
-//! More than one channel: three sites that reach each other directly, and two sites with two channels.
+//! Tests deployments with several channels: a mesh of three sites, and two sites with two channels.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What people on call look at, answered by a real Prometheus that scrapes real nodes.
+//! Runs every dashboard query and alert against a real Prometheus that scrapes real nodes.
 
 use std::collections::BTreeSet;
 use std::path::Path;

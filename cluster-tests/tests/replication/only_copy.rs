@@ -1,4 +1,5 @@
-//! Two of a site's three nodes are back with nothing, and what a target has yet to get is in no binlog any more.
+//! Tests a site in which two of three nodes lose their data, while only the third still has changes that are
+//! purged from the binlog.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
-//! What an operator reads and runs: status, metrics, uninstall.
+//! Tests everyday operations on real nodes: status, metrics, changes of channels and tokens, and
+//! uninstalling.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Two processes that both believe to own a direction, and a node that lost what it kept.
+//! Tests fencing when two processes both believe that they own a direction, and the recovery of a node that
+//! lost its data directory.
 
 use std::time::{Duration, Instant};
 

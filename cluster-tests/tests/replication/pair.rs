@@ -1,4 +1,4 @@
-//! Two sites with a server and a node each: what most tests begin with.
+//! The setup that most replication tests start with: two sites, each with one server and one node.
 
 use cluster_tests::nodes::{Deployment, ExpectedCode, PATIENCE, run_program};
 use cluster_tests::servers::{Flavour, Server, ServerOptions};

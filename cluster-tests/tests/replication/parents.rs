@@ -1,4 +1,4 @@
-//! Foreign keys: a child is never seen without its parent, however many shards apply them.
+//! Tests that a child row is never visible without its parent, however many shards apply the changes.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

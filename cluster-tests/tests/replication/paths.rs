@@ -1,4 +1,5 @@
-//! The writer's two ways in, row-event replay and multi-row SQL, end alike.
+//! Tests that the applier's two methods, replaying row events and writing multi-row SQL, give the same
+//! result.
 
 use cluster_tests::nodes::PATIENCE;
 use cluster_tests::servers::{Flavour, Server, has_mysql};

@@ -1,4 +1,5 @@
-//! Every command that shows a state gives the same reason, in a line that is Weft's own.
+//! Tests that every command which shows a state gives the same reason, and that table names cannot inject
+//! lines or terminal codes into it.
 
 use cluster_tests::nodes::{PATIENCE, has_small_disks, run_program};
 use cluster_tests::wait::wait_until;

@@ -1,4 +1,5 @@
-//! Readers that are older than what the source's node holds.
+//! Tests directions that need changes which have left the source node's event buffer, and must be read from
+//! the binlog again.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Three sites in a row: the outer ones have no channel with each other and meet by way of the middle one.
+//! Tests chains and stars, in which sites without a common channel exchange changes through a middle site.
 
 use std::time::Duration;
 
@@ -238,7 +238,7 @@ async fn a_unique_value_that_a_row_had_between_two_transactions_costs_no_row_alo
         deployment.start_all().await;
         (0..3).for_each(|node| deployment.kill9(node));
         sh.execute("INSERT INTO shop.t VALUES (1, 10), (3, 30); UPDATE shop.t SET w = w + 3").await;
-        // Whole seconds decide.
+        // Versions have whole seconds, so the next write must be in a later second.
         tokio::time::sleep(Duration::from_secs(2)).await;
         bj.execute("INSERT INTO shop.t VALUES (2, 10)").await;
         gz.execute("INSERT INTO shop.t VALUES (4, 30)").await;

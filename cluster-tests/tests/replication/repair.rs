@@ -1,4 +1,4 @@
-//! `weft repair` on sites whose rows were changed without a log, or that missed changes.
+//! Tests `weft repair` on sites whose rows were changed without being logged, or that missed changes.
 
 use cluster_tests::nodes::{Deployment, PATIENCE, run_program, wait_equal};
 use cluster_tests::on_both_flavours;

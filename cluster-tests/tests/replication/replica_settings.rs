@@ -1,4 +1,5 @@
-//! Targets that are, or once were, native replicas too: servers apply those settings to replayed rows.
+//! Tests targets that have settings for native replication, such as skipped errors, which servers also apply
+//! to replayed row events.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;

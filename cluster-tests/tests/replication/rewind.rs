@@ -1,4 +1,5 @@
-//! A channel that goes one way writes again what was changed since a moment.
+//! Tests `weft channel rewind`, with which a one-way channel rewrites every row that changed since a given
+//! moment.
 
 use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
 use cluster_tests::on_both_flavours;

@@ -1,4 +1,5 @@
-//! Rollbacks to a savepoint that are in the binlog, behind the rows that they undo. A MySQL that logs rows leaves both out.
+//! Tests rollbacks to a savepoint that are in the binlog, after the rows that they undo. MySQL with row
+//! logging omits both.
 
 use crate::pair::{BOTH_WAYS, Pair, wait_rows};
 

@@ -1,4 +1,4 @@
-//! Tables that change while they are replicated.
+//! Tests schema changes in a channel that does not replicate DDL.
 
 use cluster_tests::nodes::{run_program, wait_equal};
 use cluster_tests::on_both_flavours;

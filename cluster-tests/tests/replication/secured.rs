@@ -1,4 +1,4 @@
-//! Nodes that prove to each other that they belong together, as on a network.
+//! Tests the authentication between nodes, with a cluster token and with mutual TLS.
 
 use std::fs;
 use std::path::PathBuf;

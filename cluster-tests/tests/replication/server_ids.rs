@@ -1,4 +1,4 @@
-//! Two servers that answer with one server id.
+//! Tests that replication stops while two servers have the same `server_id`.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Real applications, copied to a second site under load and then used at both. The scenarios are in
-//! `cluster-tests/applications`, and `scripts/install-applications` installs what they run.
+//! Tests real applications that are copied to a second site under load and then used at both. The scenarios
+//! are in `cluster-tests/applications`, and `scripts/install-applications` installs what they run.
 
 use std::fs;
 use std::process::Command;

@@ -1,4 +1,5 @@
-//! A direction with no trouble of its own that gets no changes: it is stopped, and says for whom.
+//! Tests that a direction is shown as stopped, with the cause, while its source, its target or the source's
+//! node is unavailable.
 
 use cluster_tests::nodes::{ExpectedCode, PATIENCE};
 use cluster_tests::wait::wait_until;

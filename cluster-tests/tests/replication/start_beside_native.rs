@@ -1,4 +1,4 @@
-//! Native replication is ended, and Weft goes on from where it was: the commands that the guide gives.
+//! Tests moving from native replication to Weft without a gap, with the commands in the manual.
 
 use std::time::Duration;
 

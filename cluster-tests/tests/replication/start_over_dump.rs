@@ -1,4 +1,5 @@
-//! A channel begins on top of a dump: the commands that the guide gives, while the source takes writes.
+//! Tests starting a channel from a loaded dump while the source takes writes, with the commands in the
+//! manual.
 
 use std::fs::File;
 use std::path::Path;
@@ -199,7 +200,7 @@ async fn two_ways_over_a_dump_by_gtid_nothing_is_lost_and_the_load_does_not_flow
     })
     .await;
     let there = WorkloadWriter::start(&pair.bj, 2, 2);
-    // The sites are on their own for a while, and a node begins anew.
+    // The sites are disconnected for a while, and a node restarts.
     pair.deployment.kill9(SH);
     pair.deployment.start(SH);
     pair.deployment.wait_ready(SH).await;

@@ -1,4 +1,4 @@
-//! Places at which a channel cannot begin.
+//! Tests start positions from which a channel cannot begin, such as purged or unknown ones.
 
 use cluster_tests::disguise::SLOW_TO_CHECK;
 use cluster_tests::nodes::wait_equal;

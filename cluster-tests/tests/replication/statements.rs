@@ -1,4 +1,5 @@
-//! Statements that take rows away, or that the source logs in place of rows: who stops, and what ends it.
+//! Tests statements that delete rows, or that the source logs instead of rows. The tests check which
+//! directions stop, and how they resume.
 
 use cluster_tests::nodes::{Deployment, PATIENCE, run_program, wait_equal};
 use cluster_tests::on_both_flavours;
@@ -212,7 +213,7 @@ async fn a_statement_that_takes_nothing_away_at_the_target_is_no_matter(flavour:
     assert!(!pair.deployment.log(BJ).contains(StopCode::DdlNotReplicated.as_str()));
 }
 
-/// A dump drops each table before it makes it anew.
+/// A dump drops each table before it creates it again.
 async fn one_command_passes_over_all_statements_of_a_dump_that_was_loaded(flavour: Flavour) {
     const TABLES: usize = 30;
     let names: Vec<String> = (0..TABLES).map(|n| format!("shop.t{n}")).collect();

@@ -1,4 +1,4 @@
-//! The status does not say that all is well when it is not: backlogs, and AUTO_INCREMENT values of another site.
+//! Tests that the status reports backlogs, and AUTO_INCREMENT values that belong to another site.
 
 use cluster_tests::nodes::PATIENCE;
 use cluster_tests::on_both_flavours;

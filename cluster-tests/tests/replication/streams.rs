@@ -1,5 +1,5 @@
-//! Binlogs as servers may be set to write them: several domains, compressed, without checksums, and cut into
-//! files that go while they are read.
+//! Tests capture under various binlog settings: several GTID domains, tagged GTIDs, compression, no
+//! checksums, and rotation and purging under load.
 
 use std::time::Duration;
 

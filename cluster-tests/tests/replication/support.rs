@@ -1,4 +1,5 @@
-//! What these tests share.
+//! Shared setup of the tests that run under load: two sites with seeded writers, and the final check that
+//! they are equal.
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ pub const ONE_WAY: &str = "[channels.orders]\nfrom = \"sh.main\"\nto = \"bj.main
 
 /// Two servers with the tables of the workload, and a node for each.
 pub struct Pair {
-    /// Before the servers, so that the nodes go first.
+    /// This field comes first, so that the nodes are dropped before their servers.
     pub deployment: Deployment,
     pub sh: Server,
     pub bj: Server,

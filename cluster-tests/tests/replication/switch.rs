@@ -1,5 +1,5 @@
-//! The primary of an instance goes, and its native replica is promoted: writes go on at both sites the
-//! whole time, and nobody touches Weft.
+//! Tests failover of an instance to its promoted native replica. Both sites keep taking writes, and Weft must
+//! follow without an operator.
 
 mod again;
 mod lost;
@@ -46,7 +46,7 @@ pub fn accounts(flavour: Flavour) -> String {
 
 /// A site with a primary and its native replica, and a second site.
 struct Sites {
-    /// Before the servers, so that the nodes go first.
+    /// This field comes first, so that the nodes are dropped before their servers.
     deployment: Deployment,
     primary: Server,
     replica: Server,
@@ -225,7 +225,7 @@ async fn a_killed_primary_whose_replica_had_everything_costs_nothing(flavour: Fl
     sites.replica.execute(&statements).await;
     let here = WorkloadWriter::start_as(app(&sites.replica), 3, 3);
     moment().await;
-    // A node that begins anew finds the same epoch.
+    // A restarted node finds the same epoch.
     sites.deployment.kill9(SH);
     sites.deployment.start(SH);
     sites.deployment.wait_ready(SH).await;

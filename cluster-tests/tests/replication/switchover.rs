@@ -1,4 +1,5 @@
-//! `weft switchover`: its checks, the fence, aborting and forcing. Also a source that was made read-only by hand.
+//! Tests `weft switchover`: its checks, the fence, aborting and forcing. It also covers a source that was
+//! made read-only by hand.
 
 mod load;
 mod servers;

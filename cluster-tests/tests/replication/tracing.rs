@@ -1,4 +1,4 @@
-//! Traces: what a person on call sees of a change that took its time.
+//! Tests the OpenTelemetry traces that show where a slow change spent its time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

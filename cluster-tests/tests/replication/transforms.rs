@@ -1,4 +1,4 @@
-//! Rows that are renamed, chosen and masked on their way.
+//! Tests transforms on real servers: rows that are renamed, filtered and masked as they are replicated.
 
 use cluster_tests::nodes::{PATIENCE, run_program};
 use cluster_tests::on_both_flavours;

@@ -1,4 +1,4 @@
-//! Channels that begin or end while others of their tables run: what was on its way between sites was lost.
+//! Tests that a channel cannot start or end beside running ones if that would lose changes in flight.
 
 use std::path::Path;
 

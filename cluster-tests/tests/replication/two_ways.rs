@@ -1,4 +1,4 @@
-//! Two sites that both take writes.
+//! Tests basic two-way replication with last-write-wins, including wrong clocks of sessions and nodes.
 
 use std::time::Duration;
 

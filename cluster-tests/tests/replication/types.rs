@@ -1,5 +1,5 @@
-//! Every column type goes there and back: by replay and by SQL, both directions at once, as a value
-//! and as a key. The guide's table says the same.
+//! Tests every column type in both directions at once, by row events and by SQL, as a value and as a key. It
+//! also checks the manual's table of types.
 
 use cluster_tests::nodes::{PATIENCE, run_program, tail};
 use cluster_tests::on_both_flavours;

@@ -1,4 +1,4 @@
-//! Unique secondary keys and keys that move.
+//! Tests conflicts on unique secondary keys, the evictions that resolve them, and changes of primary keys.
 
 use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
 use cluster_tests::on_both_flavours;
@@ -31,7 +31,7 @@ async fn one_unique_value_taken_on_both_sides_goes_to_the_greater_version_and_th
     pair.deployment.kill9(SH);
     pair.deployment.kill9(BJ);
     pair.sh.execute("INSERT INTO shop.u VALUES (10, 'a@x', 1), (11, 'only-sh@x', 1)").await;
-    // Whole seconds decide.
+    // Versions have whole seconds, so the next write must be in a later second.
     tokio::time::sleep(std::time::Duration::from_millis(1_100)).await;
     pair.bj.execute("INSERT INTO shop.u VALUES (20, 'A@X', 2), (21, NULL, 2)").await;
     pair.bj.execute("UPDATE shop.u SET mail = 'bj@x' WHERE id = 1").await;
@@ -71,7 +71,7 @@ async fn a_site_that_hears_of_the_eviction_with_the_newer_row_keeps_it_in_its_lo
         pair.deployment.wait_state(node, "orders", from, ChannelState::Paused).await;
     }
     pair.sh.execute("INSERT INTO shop.u VALUES (10, 'a@x', 1)").await;
-    // Whole seconds decide.
+    // Versions have whole seconds, so the next write must be in a later second.
     tokio::time::sleep(std::time::Duration::from_millis(1_100)).await;
     pair.bj.execute("INSERT INTO shop.u VALUES (20, 'A@X', 2)").await;
     for (site, node, to, kept) in [
@@ -116,7 +116,7 @@ async fn a_clock_that_was_days_ahead_for_some_seconds_costs_no_row_later(flavour
         pair.deployment.wait_state(node, "orders", from, ChannelState::Paused).await;
     }
     pair.sh.execute("UPDATE shop.u SET mail = 'five' WHERE id = 1").await;
-    // Whole seconds decide.
+    // Versions have whole seconds, so the next write must be in a later second.
     tokio::time::sleep(std::time::Duration::from_millis(1_100)).await;
     pair.bj.execute("UPDATE shop.u SET mail = 'five' WHERE id = 2").await;
     say("resume", "bj.main");
@@ -137,7 +137,7 @@ async fn a_unique_value_that_a_row_had_for_a_moment_costs_no_other_row(flavour: 
     pair.deployment.kill9(SH);
     pair.deployment.kill9(BJ);
     pair.bj.execute("INSERT INTO shop.u VALUES (20, 'b@x', 1)").await;
-    // Whole seconds decide.
+    // Versions have whole seconds, so the next write must be in a later second.
     tokio::time::sleep(std::time::Duration::from_millis(1_100)).await;
     pair.sh
         .execute(
@@ -169,7 +169,7 @@ async fn an_arriving_row_is_evicted_where_columns_have_another_order(flavour: Fl
     pair.deployment.kill9(SH);
     pair.deployment.kill9(BJ);
     pair.sh.execute("INSERT INTO shop.u (id, mail, n) VALUES (10, 'a@x', 1)").await;
-    // Whole seconds decide.
+    // Versions have whole seconds, so the next write must be in a later second.
     tokio::time::sleep(std::time::Duration::from_millis(1_100)).await;
     pair.bj.execute("INSERT INTO shop.u (id, mail, n) VALUES (20, 'A@X', 2)").await;
     pair.deployment.start_all().await;

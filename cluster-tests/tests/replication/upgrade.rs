@@ -1,4 +1,4 @@
-//! An installation of the released build goes over to this one.
+//! Tests upgrading two sites from the released build to this one, one site at a time and under load.
 
 mod rights;
 mod stored;

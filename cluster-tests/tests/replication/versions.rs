@@ -1,4 +1,5 @@
-//! Versions that nobody has packages of here, played by others (`cluster_tests::disguise`).
+//! Tests server versions for which no package is available, by imitating them with a proxy
+//! (`cluster_tests::disguise`).
 
 use cluster_tests::disguise::{Disguise, MARIADB_12, MARIADB_12_WITH_ENGINE, MYSQL_26};
 use cluster_tests::nodes::{run_program, wait_equal};

@@ -1,4 +1,4 @@
-//! `weft wait`: it succeeds only when the target has the changes.
+//! Tests that `weft wait` succeeds only when the target has the changes.
 
 use cluster_tests::nodes::{Deployment, PATIENCE, run_program};
 use cluster_tests::servers::Flavour;

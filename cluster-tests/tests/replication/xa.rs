@@ -1,5 +1,5 @@
-//! XA transactions: their rows are in the binlog at XA PREPARE, and count from XA COMMIT on, which may come
-//! much later, from another session, and after everything has died in between.
+//! Tests XA transactions. Their rows are logged at XA PREPARE but take effect at XA COMMIT, which may come
+//! much later, from another session, or after crashes.
 
 use cluster_tests::nodes::{run_program, wait_equal};
 use cluster_tests::on_both_flavours;
@@ -88,7 +88,7 @@ async fn an_xa_transaction_is_as_late_as_its_commit() {
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
     prepare(&pair.sh, "'a'", "UPDATE t SET v = 'prepared' WHERE id = 1").await;
     pair.bj.execute("UPDATE shop.t SET v = 'between' WHERE id = 1").await;
-    // Whole seconds decide.
+    // Versions have whole seconds, so the next write must be in a later second.
     tokio::time::sleep(std::time::Duration::from_millis(2_100)).await;
     pair.sh.execute("XA COMMIT 'a'").await;
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;

@@ -1,8 +1,8 @@
-//! Keys are equal to Weft exactly where a unique index of the server says so.
+//! Tests that Weft treats two keys as equal exactly when a unique index of the server does.
 //!
-//! For every collation that is weighed: all characters (of the basic plane, where no others are told
-//! apart; where the character set has them) and random pairs of strings, against a real MariaDB and a
-//! real MySQL.
+//! For every supported collation, it compares single characters and random pairs of strings with real MariaDB
+//! and MySQL servers. It covers all characters of the character set, or only the basic plane if the collation
+//! distinguishes no others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -147,14 +147,14 @@ async fn characters_of_whole_unicode_have_the_weights_that_mariadb11_says() {
     hold_characters_against(collation, weights.into_iter().map(|(code, a, b, c)| (code, joined([a, b, c]))));
 }
 
-/// A character, and what it weighs on each level.
+/// A character, and its collation weights on each level.
 type Levels = (u32, Vec<u8>, Vec<u8>, Vec<u8>);
 
 /// With a letter behind it, as at the end it could be padding.
 const CHARACTER: &str =
     "CONCAT(CONVERT(CONVERT(UNHEX(LPAD(HEX(seq), 8, '0')) USING utf32) USING utf8mb4), 'x')";
 
-/// What a text weighs on each level.
+/// Returns the SQL for a text's collation weights on each level.
 fn levels(text: &str) -> String {
     [1, 2, 3].map(|level| format!("WEIGHT_STRING({text} LEVEL {level})")).join(", ")
 }

@@ -1,4 +1,5 @@
-//! The binlog dump of a real server.
+//! Tests the binlog dump client against real servers: start positions, rotation, checksums, heartbeats and
+//! failures.
 
 use std::time::Duration;
 

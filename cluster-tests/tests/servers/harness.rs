@@ -1,4 +1,4 @@
-//! The harness itself.
+//! Tests that the harness can kill, restart and freeze real servers.
 
 use cluster_tests::servers::{Flavour, Server, ServerOptions, has_mysql};
 

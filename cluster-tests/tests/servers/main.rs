@@ -1,4 +1,4 @@
-//! Parts of Weft against real servers: what is read from them, written to them, and found out about them.
+//! Tests of single components against real database servers, without running nodes.
 
 mod check;
 mod collations;

@@ -1,11 +1,10 @@
-//! The model database against a real server: the same small scripts of two or three sessions, step by
-//! step, on both. What the model makes a session wait for, the server does too; results, duplicate
-//! keys and rows are the same, and so is the binlog: which transactions are in it, in which order, and
-//! what each of them holds.
+//! Compares the simulator's model database with a real server, by running the same small scripts of two or
+//! three sessions on both, step by step. Lock waits, results, duplicate keys, rows and the binlog's contents
+//! must all match.
 //!
-//! A script ends early where the server waits and the model does not (InnoDB hands some locks on when
-//! a statement is rolled back, which the model leaves out): the model locks no more than a server,
-//! so that it hides no race; how often it locks less is bounded.
+//! A script ends early if the server waits and the model does not. InnoDB passes some locks on when a
+//! statement is rolled back, which the model omits. The model must never lock more than a server, so that it
+//! hides no race, and the test limits how often it locks less.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

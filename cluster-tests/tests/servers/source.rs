@@ -1,4 +1,5 @@
-//! A real server as a source instance: everything but its dump.
+//! Tests the source ports on real servers, apart from the binlog dump: installing the schema `weft`, start
+//! positions, heartbeats and table definitions.
 
 use cluster_tests::events::*;
 use cluster_tests::on_both_flavours;

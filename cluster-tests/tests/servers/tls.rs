@@ -1,5 +1,5 @@
-//! Accounts and sessions over TLS, on real servers with certificates of their own: statements, whose sessions
-//! are the driver's, and dumps, whose sessions are Weft's.
+//! Tests TLS and authentication on real servers, both for statements, which use the driver's sessions, and
+//! for binlog dumps, which use Weft's own client.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

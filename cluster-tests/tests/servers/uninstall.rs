@@ -1,4 +1,4 @@
-//! Weft leaves an instance.
+//! Tests `weft uninstall`, which reports an instance's positions and drops its schema `weft`.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `weft verify` against real servers.
+//! Tests the table comparison of `weft verify` on real servers.
 
 use std::time::{Duration, Instant};
 
@@ -316,8 +316,8 @@ async fn side_that_does_not_answer_cannot_be_compared() {
     assert_eq!(lines.len(), 2, "{lines:#?}");
 }
 
-/// A writer on the left, and a follower that brings every change to the right half a second later.
-/// How long a change is on its way in the test below: well under what makes a difference one.
+/// How long a change is in flight in the test below, which copies every write from the left server to the
+/// right one. This is well below the time after which a difference is reported.
 const IN_FLIGHT: Duration = Duration::from_millis(500);
 
 #[tokio::test]

@@ -1,5 +1,5 @@
-//! Writes the first inputs of the corpus: the events of recorded binlog files, and what the encoders
-//! give. The fuzzer goes on from them, and its minimised findings replace them.
+//! Writes the initial fuzz corpus, from the events of recorded binlog files and from the output of Weft's
+//! encoders. The fuzzer starts from these inputs, and its minimized findings replace them.
 //!
 //! `cargo run -p weft-fuzz --bin seeds -- DIRECTORY BINLOG_FILE...`
 

@@ -1,4 +1,4 @@
-//! The ledger's checkpoint.
+//! Fuzzes the checkpoint format of the ledger, with damaged input and with round trips.
 
 use weft_core::instance::InstanceId;
 use weft_core::key_hash::KeyHash;

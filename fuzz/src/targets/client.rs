@@ -1,4 +1,4 @@
-//! What a client sends to the binlog server: its login, a command, a statement; and the dump that it asks for.
+//! Fuzzes what a client sends to the binlog server: its login, commands, statements and dump requests.
 
 use std::collections::BTreeMap;
 

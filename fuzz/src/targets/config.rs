@@ -1,4 +1,5 @@
-//! The configuration file: refused in one line, or a deployment that can be asked for everything.
+//! Fuzzes the configuration file. It must either be rejected with a one-line error, or give a deployment that
+//! can be queried without a panic.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Single events, by every reader of one.
+//! Fuzzes every parser of single binlog events, with and without checksums.
 
 use weft_core::binlog::classify::classify;
 use weft_core::binlog::event::{EventHeader, EventType, HEADER_BYTES};

@@ -1,4 +1,5 @@
-//! Frames of the event buffer and the link, and what a filter leaves of them.
+//! Fuzzes the frame format in which the event buffer and the peer link carry transactions, and the filtering
+//! of frames.
 
 use arbitrary::Unstructured;
 use bytes::Bytes;

@@ -1,5 +1,5 @@
-//! Datagrams of gossip: as they come, and sealed by one who knows the key and says anything; and what nodes
-//! say of themselves.
+//! Fuzzes gossip: raw datagrams, correctly authenticated datagrams with arbitrary contents, and the state
+//! that nodes publish about themselves.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! GTIDs as text and in the server's own encoding.
+//! Fuzzes the parsers of GTIDs, both as text and in the server's binary encoding.
 
 use weft_core::gtid::{GtidPosition, GtidSet};
 

@@ -1,4 +1,4 @@
-//! MySQL's binary JSON: what is printed is JSON.
+//! Fuzzes the decoder of MySQL's binary JSON, whose output must be valid JSON.
 
 use weft_core::binlog::json;
 

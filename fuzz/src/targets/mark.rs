@@ -1,4 +1,4 @@
-//! The body of a mark row: what a row of `weft.mark`, whoever wrote it, makes of a capture.
+//! Fuzzes the body of a `weft.mark` row, which capture must decode whoever wrote it.
 
 use arbitrary::Unstructured;
 use weft_core::formats::Formats;

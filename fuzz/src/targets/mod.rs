@@ -1,4 +1,4 @@
-//! The targets, one a file.
+//! The fuzz targets, with one file for each.
 
 pub mod checkpoint;
 pub mod client;

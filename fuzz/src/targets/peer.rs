@@ -1,5 +1,5 @@
-//! The peer protocol: the preamble, the proof of a token, messages in pieces and compressed, and what a pull
-//! makes of them.
+//! Fuzzes the protocol between nodes: the preamble, token authentication, fragmented and compressed messages,
+//! and their handling by a pulling direction.
 
 use std::sync::Arc;
 
@@ -158,7 +158,7 @@ fn pull(messages: Vec<FromServer>) {
     }
 }
 
-/// What a sink does with the rows.
+/// Uses the rows as the applier would.
 fn delivered(delivery: &Delivery) {
     let transaction = &delivery.transaction;
     let Some(stamps) = transaction.rows() else { return };

@@ -1,4 +1,4 @@
-//! Row images of columns of every type, and the SQL literals of what they hold.
+//! Fuzzes the decoding of row images with columns of every type, and the SQL literals of their values.
 
 use arbitrary::Unstructured;
 use weft_core::binlog::image::{Values, image_len};

@@ -1,4 +1,4 @@
-//! Statements of the binlog, recognised by their words, and made ready to run at another site.
+//! Fuzzes the classification of SQL statements from the binlog, and their rewriting for another site.
 
 use weft_core::binlog::classify::{Statement, classify};
 use weft_core::ddl::origin::StatementId;

@@ -1,4 +1,5 @@
-//! A whole stream of events: assembled at once and in chunks, scanned, stamped, and made into frames.
+//! Fuzzes capture with a whole stream of binlog events. The events are assembled into transactions, whole and
+//! in chunks, and are then scanned, stamped and encoded as frames.
 
 use std::sync::{Arc, OnceLock};
 
@@ -128,7 +129,7 @@ fn rows_events(assembled: &[Assembled]) -> Vec<(u32, u64, Vec<&[u8]>)> {
     transactions
 }
 
-/// What a capture does with a transaction, and a sink after it.
+/// Processes a transaction as capture does, and then as the applier does.
 fn captured(events: &Bytes, format: Option<&Format>, ledger: &mut Ledger) {
     // A capture refuses rows without one.
     let Some(format) = format else { return };

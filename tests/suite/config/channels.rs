@@ -1,4 +1,5 @@
-//! Channels in configuration files: rules, tables, and what is passed on between more than two sites.
+//! Tests the configuration of channels: conflict rules, table patterns, and relaying between more than two
+//! sites.
 
 use weft::config::{ConfigProblem, Deployment};
 use weft::copy::route::CopyRoute;
@@ -280,7 +281,7 @@ fn a_one_way_channel_into_a_table_that_goes_both_ways_with_a_third_instance_is_r
     parse(&feeds("crm.*")).expect("its tables go no other way");
 }
 
-/// Each channel was held against each, and each pair against all: it took minutes.
+/// Regression test: comparing every pair of channels took minutes.
 #[test]
 fn thousands_of_channels_are_checked_within_seconds() {
     let began = std::time::Instant::now();

@@ -1,4 +1,4 @@
-//! Configuration files: what is accepted, and what is refused with which words.
+//! Tests which configuration files are accepted, and the error messages for those that are not.
 
 mod channels;
 mod security;

@@ -1,4 +1,4 @@
-//! Addresses, tokens, certificates and passwords in configuration files.
+//! Tests the configuration of addresses, tokens, certificates and passwords.
 
 use weft::config::{ConfigProblem, Deployment};
 use weft::peer::security::PeerSecurity;

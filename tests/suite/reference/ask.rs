@@ -1,5 +1,5 @@
-//! What the configuration may hold, found out by asking the program: it refuses what it does not know, and says what
-//! it would take instead.
+//! Discovers the configuration's keys and their types by probing the parser, whose errors list what it would
+//! accept.
 
 use std::path::Path;
 

@@ -42,7 +42,7 @@ fn the_page_of_the_configuration_is_what_the_program_says() {
     hold_page("docs/configuration.md", &page(), "the_page_of_the_configuration");
 }
 
-/// Fails if the file differs from what it is to be, and says how it is written anew: by `test`.
+/// Fails if the file differs from `page`. The message says how to regenerate it by running `test`.
 pub fn hold_page(file: &str, page: &str, test: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
     if std::env::var_os(WRITE).is_some() {

@@ -1,4 +1,5 @@
-//! The rooms of each crate: which imports which, and what their types are called.
+//! Checks the structure of each crate: modules must not import each other in cycles, `core` must follow its
+//! declared order, and type names must be unique.
 
 mod modules;
 mod tokens;

@@ -1,4 +1,4 @@
-//! The modules of a crate: what each defines, and what it takes from the others.
+//! Parses the modules of a crate, to find the types that each defines and the items that it imports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -78,7 +78,7 @@ impl Module {
 pub struct Modules(pub BTreeMap<ItemPath, Module>);
 
 impl Modules {
-    /// `sources` is a folder of the runtimepace with a `lib.rs`.
+    /// `sources` is a directory of the workspace that contains a `lib.rs`.
     pub fn read(sources: &str) -> Modules {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(sources);
         Modules::parse(|path| {

@@ -1,4 +1,4 @@
-//! Rust source as words and signs, without comments, literals and what only tests compile.
+//! A small tokenizer for Rust source, which skips comments, literals and test-only code.
 
 /// Identifiers, `::`, and every other sign by itself.
 pub fn of_program(text: &str) -> Vec<&str> {

@@ -1,4 +1,5 @@
-//! What all sides have, compared in several ways.
+//! Compares the sites at the end of a differential test case: with each other by rows, `CHECKSUM TABLE` and
+//! `weft verify`, and with the same statements run on tables that are not replicated.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -13,13 +14,13 @@ use crate::differential::report::Difference;
 use crate::nodes::run_program;
 use crate::servers::{Flavour, row_text};
 
-/// A change may answer a change of the other side, and that one another one.
+/// A change may cause a compensating write at another site, and that write another one.
 const EXCHANGES_MAX: u32 = 4;
 /// A schema that no channel has.
 pub(super) const ALONE: &str = "alone";
 
 impl Bench {
-    /// Waits until all sides have what the others wrote in so many phases, and compares them. Gives the
+    /// Waits until all sites have the writes of the first `phases` phases, compares them, and returns the
     /// number of rows.
     pub(super) async fn settle(&mut self, run: &Run<'_>, phases: usize) -> Result<u64, Difference> {
         let mut exchanges = 0;
@@ -64,7 +65,7 @@ impl Bench {
         }
     }
 
-    /// The side has these rows.
+    /// Checks that the site still has exactly these rows.
     pub(super) async fn unchanged(
         &mut self,
         run: &Run<'_>,
@@ -81,7 +82,8 @@ impl Bench {
         }
     }
 
-    /// No row of the table at the side is as this condition says, which finds those that lost their value in the column.
+    /// Checks that no row at the site matches the condition, which finds rows that lost their value in the
+    /// column.
     pub(super) async fn none_emptied(
         &mut self,
         side: Side,
@@ -96,8 +98,8 @@ impl Bench {
         if ids.is_empty() { Ok(()) } else { Err(Difference::Emptied { table, column, ids }) }
     }
 
-    /// Each side's own rows are what its statements make of tables that nothing replicates. Sides that lose the same write
-    /// are equal: only this shows it.
+    /// Checks that each site's own rows equal the result of its statements on tables that are not replicated.
+    /// Sites that all lose the same write are still equal, so only this check finds that.
     pub(super) async fn as_if_alone(&mut self, run: &Run<'_>) -> Result<(), Difference> {
         let mut wrote = self.rows_alone(run).await;
         wrote.iter_mut().for_each(|rows| rows.sort());
@@ -127,9 +129,9 @@ impl Bench {
         wrote
     }
 
-    /// Compares by `CHECKSUM TABLE` where servers and tables are alike: it sees what no `SELECT` shows. A
-    /// column that is not stored has no bytes of its own for it, and with a stored generated one MariaDB gives one
-    /// unchanged table several sums.
+    /// Compares with `CHECKSUM TABLE`, which sees differences that no `SELECT` shows. This needs the same
+    /// flavour and table definitions. Generated columns prevent it: a virtual one has no bytes of its own,
+    /// and with a stored one MariaDB returns varying checksums for an unchanged table.
     pub(super) async fn checksums(&mut self, run: &Run<'_>) -> Result<(), Difference> {
         let alike = self.servers[0].flavour() == self.servers[1].flavour();
         if !alike || run.case.path != Path::Replay || run.case.has_own_column {
@@ -185,8 +187,8 @@ impl Bench {
         all
     }
 
-    /// Whether the deciding side has merged an answer ahead of its change: one side's row from the third, just above another
-    /// side's version. The writer has then seen its row as it was before, and what it wrote meanwhile hangs on that.
+    /// Returns whether the deciding site merged a compensating write before the change that caused it. The
+    /// writer then saw an older state of its row, on which its later writes depend.
     pub(super) async fn has_set_rows_back(&mut self, run: &Run<'_>) -> bool {
         let writer = match run.case.writer() {
             _ if !run.case.may_answer_beside_a_merge() => return false,
@@ -197,7 +199,7 @@ impl Bench {
         let decider = run.case.channel.decider();
         let others: Vec<Side> = Side::ALL.into_iter().filter(|side| *side != decider).collect();
         let third = |of: usize| format!("WHEN {} THEN '{}.main'", others[of] as usize, others[1 - of].name());
-        // No answer overtakes a change of the deciding side itself.
+        // No compensating write can overtake a change of the deciding site itself.
         let sql = format!(
             "SELECT 1 FROM weft.conflict WHERE table_name = '{}' AND verdict = 'merged' AND incoming_origin <> base_origin AND \
              incoming_time <= base_time + 1 AND source = CASE {writer} {} {} END",
@@ -227,7 +229,7 @@ impl Bench {
     }
 }
 
-/// By `id`, all that these rows have in `n`.
+/// Sums the column `n` of these rows for each `id`.
 fn sums(rows: &[String]) -> BTreeMap<i64, i64> {
     let mut sums = BTreeMap::new();
     for row in rows {

@@ -1,4 +1,5 @@
-//! Makes and alters the tables of a case: at each side, or at one whose channel brings it to the others.
+//! Creates and alters the tables of a differential test case, either at each site or at one site whose
+//! channel replicates the DDL.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use crate::differential::case::schema::CaseColumn;
 use crate::differential::case::{Case, Path, Side};
 use crate::differential::report::Difference;
 
-/// The column is there already, or is not any more.
+/// The errors for a column that already exists or no longer exists.
 const DONE_ALREADY: [u16; 3] = [1060, 1091, 1054];
 const NO_REFERENCED_ROW: u16 = 1452;
 
@@ -35,8 +36,9 @@ impl Bench {
         if is_brought || is_untold { self.exchange(case.channel).await } else { Ok(()) }
     }
 
-    /// Has a row come and go in each table whose UUID column is to get another type; whether there is one. Of a table that was made
-    /// without a log and has had no row, nobody could tell afterwards that it was one: its rows would wait, as they should.
+    /// Inserts and deletes a row in each table whose UUID column will change its type, and returns whether
+    /// there is such a table. Without a logged definition or row, Weft could not know that the column was a
+    /// UUID, and would rightly hold its rows.
     async fn show_addresses(&mut self, Run { case, out, names }: &Run<'_>) -> bool {
         let is_retyped = |column: &CaseColumn| column.definition == "UUID" && column.later.is_some();
         let mut is_any = false;
@@ -99,7 +101,7 @@ impl Bench {
         Ok(())
     }
 
-    /// `is_on_its_way`: the channel may be faster.
+    /// With `is_on_its_way`, the channel may have replicated the statements already.
     async fn run_script(
         &mut self,
         case: &Case,
@@ -129,8 +131,8 @@ impl Bench {
     }
 }
 
-/// Alters a table that others write to. A server that rebuilds it meanwhile may take a value that goes from row to row for a
-/// duplicate, and refuse; whoever alters tables repeats it then. Source: MySQL's manual, "Online DDL Limitations".
+/// Alters a table that others write to, and retries on a duplicate key. An online rebuild can mistake a value
+/// that moves between rows for a duplicate. Source: MySQL's manual, "Online DDL Limitations".
 async fn insist(conn: &mut Conn, sql: &str) -> mysql_async::Result<()> {
     for _ in 0..50 {
         match conn.query_drop(sql).await {

@@ -1,4 +1,5 @@
-//! Waiting until all that was written has arrived, and going on after a stop.
+//! Waits until all writes of a differential test case have arrived at every site, detects stalled directions,
+//! and gets them running again for the next case.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -13,8 +14,8 @@ use super::{Bench, must};
 use crate::differential::case::{CaseDirection, Channel, Side};
 use crate::differential::report::Difference;
 
-/// What is written last. When it has arrived, so has all before it: a statement that alters a table is
-/// a barrier.
+/// The table for the marker that each site writes last. Once the marker has arrived, so has everything before
+/// it, because a DDL statement acts as a barrier.
 pub(super) const FENCE: &str =
     "CREATE TABLE fence (number INT, side CHAR(2), PRIMARY KEY (number, side)) CHARSET latin1";
 const POLL: Duration = Duration::from_millis(4);
@@ -22,7 +23,7 @@ const STATUS_EVERY: Duration = Duration::from_millis(400);
 /// Changes that may be skipped so that the next case runs on the same servers and nodes.
 const SKIPS_MAX: u32 = 12;
 
-/// While large transactions get on, what is behind them may take so many times as long to arrive.
+/// While a large transaction makes progress, later changes may take this many times longer to arrive.
 const LARGE_ARRIVALS: u32 = 5;
 
 /// By channel, source and target.
@@ -90,7 +91,7 @@ impl Bench {
         found.expect("the fence is there").is_some() && self.side_line(to).await.is_none()
     }
 
-    /// Why a table waits at this side, while the fence passes it.
+    /// Returns why a table is held at this site. The marker can overtake a held table.
     async fn side_line(&mut self, side: Side) -> Option<String> {
         const NO_SUCH_TABLE: u16 = 1146;
         match self.conns[side as usize].query_first("SELECT why FROM weft.line").await {
@@ -99,7 +100,8 @@ impl Bench {
         }
     }
 
-    /// Has statements that failed tried again at once, and raises the size of packets. Whatever else holds a table fails its case.
+    /// Retries failed statements at once, and raises `max_allowed_packet` where needed. Any other hold fails
+    /// the case.
     async fn pass_held(&self, channel: Channel) {
         for CaseDirection { name, from, to } in channel.directions() {
             let status =
@@ -115,7 +117,7 @@ impl Bench {
         }
     }
 
-    /// Waits until no direction stands still for a node or a session that was killed, be it of another channel than the case's.
+    /// Waits until every direction of any channel has recovered from a killed node or session.
     pub(super) async fn recover(&mut self) -> Result<(), Difference> {
         let mut stopped_since = StoppedSince::new();
         while self.is_struck {
@@ -128,8 +130,9 @@ impl Bench {
         Ok(())
     }
 
-    /// Each direction has a clock of its own: where sessions were killed, one after the other finds that out.
-    /// That of one which waits for locks begins again while its target is `busy` with a large transaction.
+    /// Times each stopped direction separately, because they notice killed sessions one after the other. The
+    /// timer of a direction that waits for locks restarts while its target is `busy` with a large
+    /// transaction.
     async fn time_stops(&self, since: &mut StoppedSince, busy: &[String]) -> Result<(), Difference> {
         let (now, before) = (Instant::now(), std::mem::take(since));
         for ChannelStatus { name, from, to, reason, code, stopped_at, .. } in self.stopped().await? {
@@ -170,8 +173,8 @@ impl Bench {
         Ok(stopped)
     }
 
-    /// Skips the changes that stand still, whose tables nobody needs any more. Tells whether
-    /// another case can run.
+    /// Skips the changes at which directions have stopped, since their tables are no longer needed. Returns
+    /// whether another case can run.
     pub async fn go_on(&mut self) -> bool {
         for _ in 0..SKIPS_MAX {
             let Ok(stopped) = self.stopped().await else { return false };

@@ -1,5 +1,5 @@
-//! Whether a large transaction gets on at a site: it is written, or read back from the binlog. Other directions wait for
-//! rows meanwhile, and say that they stand.
+//! Detects whether a large transaction is making progress at a site, being either written or read back from
+//! the binlog. Other directions report lock waits meanwhile, which must not count as a stall.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -9,11 +9,11 @@ use mysql_async::{Conn, Error};
 
 use crate::nodes::Deployment;
 
-/// A batch that is begun again and again has written all that it can by then.
+/// A batch that keeps restarting has written all that it can within this time.
 const LONG: Duration = Duration::from_secs(2);
 /// Far more than heartbeats and marks make between two looks.
 const MUCH_BYTES: u64 = 256 * 1024;
-/// MySQL lists no transactions while a statement runs whose text is no text.
+/// MySQL cannot list transactions while a running statement contains invalid characters.
 const CANNOT_CONVERT: u16 = 3854;
 
 /// What was seen of a site last.
@@ -26,7 +26,7 @@ pub(super) struct Headway {
 }
 
 impl Headway {
-    /// Whether it was made since the last look.
+    /// Returns whether there was progress since the last call.
     pub(super) async fn is_made(&mut self, conn: &mut Conn, deployment: &Deployment, node: usize) -> bool {
         let open = "SELECT CAST(trx_id AS CHAR), trx_rows_modified FROM information_schema.innodb_trx \
                     WHERE trx_rows_modified > 0";

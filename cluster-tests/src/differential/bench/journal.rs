@@ -1,4 +1,5 @@
-//! Runs the statements of a case at one side, and keeps those that took effect.
+//! Runs the statements of a differential test case at one site, and records those that took effect, so that
+//! they can be repeated on tables that are not replicated.
 
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ impl Journal {
         self.0.push(sql);
     }
 
-    /// Runs transactions, with a pause before each. What the server refuses is refused.
+    /// Runs the transactions, with a pause before each. The server may reject some of them.
     pub(super) async fn write(
         &mut self,
         conn: &mut Conn,

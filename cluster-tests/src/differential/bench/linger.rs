@@ -1,5 +1,5 @@
-//! Waiting, while tables differ, until nobody writes to them. Sides that write a row to each other without end are equal once
-//! their tables are: only this shows it.
+//! Waits, while the table definitions differ, until no site writes to the tables any more. This detects sites
+//! that send a row back and forth for ever, which would still be equal once their definitions match.
 
 use std::time::{Duration, Instant};
 

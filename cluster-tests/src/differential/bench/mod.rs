@@ -1,4 +1,5 @@
-//! Servers and nodes that stay up for many cases.
+//! The test rig of the differential tests: real servers and nodes that stay up for many cases. It runs each
+//! case on fresh tables, and its child modules check the result.
 
 mod compare;
 mod define;
@@ -32,9 +33,9 @@ use crate::wait::wait_until;
 
 const SESSION: &str = "SET NAMES utf8mb4; SET sql_mode = 'ALLOW_INVALID_DATES', innodb_lock_wait_timeout = 2";
 
-/// Servers and nodes.
+/// The running servers and nodes.
 pub struct Bench {
-    /// Before the servers, so that the nodes go first.
+    /// This field comes first, so that the nodes are dropped before their servers.
     deployment: Deployment,
     /// By [`Side`].
     conns: Vec<Conn>,
@@ -42,18 +43,18 @@ pub struct Bench {
     journals: [Journal; 3],
     servers: Vec<Server>,
     channels: Vec<Channel>,
-    /// Of one of the servers.
+    /// Column types that at least one of the servers lacks.
     unknown_types: Vec<&'static str>,
-    /// One of the servers does.
+    /// Whether at least one server leaves generated columns out of its row events.
     leaves_generated_out: bool,
     /// Cases that ran.
     runs: u32,
-    /// Those of them with vast values.
+    /// The number of cases that had very large values.
     vast_runs: u32,
     fences: u32,
     waits: Waits,
     nodes_run: bool,
-    /// A node or its sessions were ended, and not all directions were seen to run since.
+    /// A node or its sessions were killed, and not all directions have been seen running since.
     is_struck: bool,
 }
 
@@ -62,11 +63,11 @@ pub struct Bench {
 struct Waits {
     /// What was written arrives within it.
     arrival: Duration,
-    /// A direction that stands still for less goes on by itself.
+    /// A direction may be stopped for this long without failing the case.
     stop: Duration,
 }
 
-/// What a case came to.
+/// The counts from running a case.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Ran {
     pub cases: u64,
@@ -152,7 +153,7 @@ impl Bench {
         &Side::ALL[..self.servers.len()]
     }
 
-    /// Waits less from now on: what is looked for was seen before.
+    /// Shortens the timeouts for shrinking, since the failure has already been seen.
     pub fn hurry(&mut self) {
         self.waits = Waits { arrival: Duration::from_secs(20), stop: Duration::from_secs(3) };
     }
@@ -165,7 +166,8 @@ impl Bench {
         self.sides().iter().map(of_side).collect()
     }
 
-    /// Whether servers and nodes are to be made anew: they keep every table and every binlog, in memory.
+    /// Returns whether the servers and nodes should be replaced, because they keep every table and binlog in
+    /// memory.
     pub fn is_full(&self) -> bool {
         self.runs >= 250 || self.vast_runs >= 10
     }
@@ -203,7 +205,7 @@ impl Bench {
         if case.is_tight() {
             self.loosen_packets().await;
         }
-        // It says more than what became of it.
+        // A panic explains more than the difference that it caused.
         match (0..self.servers.len()).find_map(|index| self.deployment.panicked(index)) {
             Some(panic) => Err(Difference::Panicked(panic)),
             None => ran,
@@ -327,7 +329,7 @@ impl Bench {
         }
     }
 
-    /// Has the nodes run, or not.
+    /// Starts or stops the nodes.
     async fn nodes_run(&mut self, run: bool) {
         match (self.nodes_run, run) {
             (true, false) => {
@@ -361,7 +363,8 @@ impl Bench {
     }
 }
 
-/// The schemas, and an account with the fewest rights that `weft check` takes: servers hide from it what root sees.
+/// Creates the schemas, and an account with the fewest privileges that `weft check` accepts. Servers hide
+/// things from that account that root would see.
 async fn set_up(server: &Server, channels: &[Channel]) -> Conn {
     let mut conn = packets::roomy_session(server).await;
     let global = server.flavour().global_rights();

@@ -1,11 +1,13 @@
-//! A column that only the target of one way has: its values stay with their rows, whatever becomes of their keys.
+//! Checks that a column which only the target of a one-way channel has keeps its values, even when the keys
+//! of its rows change.
 
 use super::{Bench, Run, must};
 use crate::differential::case::Side;
 use crate::differential::report::Difference;
 
 impl Bench {
-    /// Has each old row remember its id: at both sides in `born`, which no statement writes, and at bj in `own` too.
+    /// Stores each initial row's id in the column `born` at both sites, which no statement writes, and also
+    /// in `own` at bj.
     pub(super) async fn add_own_columns(&mut self, run: &Run<'_>) {
         for name in run.kept_names() {
             for (side, add, set) in [
@@ -21,7 +23,7 @@ impl Bench {
         }
     }
 
-    /// Says nothing of new rows: one that replaces another may keep what that had.
+    /// New rows are not checked, because one that replaces another may keep that row's value.
     pub(super) async fn own_values_stayed(&mut self, run: &Run<'_>) -> Result<(), Difference> {
         for name in run.kept_names() {
             self.none_emptied(Side::Bj, name, "own", "born IS NOT NULL AND NOT (own <=> born)").await?;

@@ -1,4 +1,5 @@
-//! Values near the size of a packet. A direction may stop for them if it names a size that ends the stop; none may be lost.
+//! Supports the cases with values near `max_allowed_packet`. A direction may stop at such a value if it names
+//! a size that resolves the stop, but no value may be lost.
 
 use mysql_async::Conn;
 
@@ -9,7 +10,7 @@ use crate::differential::report::Difference;
 use crate::servers::Server;
 
 pub(super) const SET_PACKET: &str = "SET GLOBAL max_allowed_packet = ";
-/// The least that a node takes.
+/// The smallest `max_allowed_packet` that a node accepts.
 const TIGHT_BYTES: u64 = 4 << 20;
 
 /// A session in which MariaDB lists any event. The update of a conflict's record has all its rows twice, in hexadecimal.
@@ -21,7 +22,8 @@ pub(super) async fn roomy_session(server: &Server) -> Conn {
 }
 
 impl Bench {
-    /// A session keeps the size that it began with: the nodes' begin anew, and the bench's own stay as they are.
+    /// A session keeps the size that it started with. The nodes' sessions therefore reconnect, and the test's
+    /// own keep the large size.
     pub(super) async fn tighten_packets(&mut self) {
         for &side in self.sides() {
             must(&mut self.conns[side as usize], &format!("{SET_PACKET}{TIGHT_BYTES}")).await;
@@ -35,7 +37,7 @@ impl Bench {
         }
     }
 
-    /// Sets the size that a stop at this site or instance names; whether it was less.
+    /// Sets the size that a stop at this site or instance names, and returns whether it was smaller before.
     pub(super) async fn raise_packets(&self, instance: &str, reason: &str) -> bool {
         let named =
             reason.split_once(SET_PACKET).and_then(|(_, rest)| rest.split(' ').next()?.parse::<u64>().ok());
@@ -49,7 +51,8 @@ impl Bench {
         is_less
     }
 
-    /// A server gives NULL for what no packet holds, and sides that all wrote that are equal.
+    /// A server returns NULL for a value that exceeds a packet. Sites that all stored that NULL would still
+    /// be equal.
     pub(super) async fn vast_values_stayed(&mut self, run: &Run<'_>) -> Result<(), Difference> {
         let (table, last) = (&run.case.tables[0], run.case.phases.len() - 1);
         // One that is added later may have taken its name.

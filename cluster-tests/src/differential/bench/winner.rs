@@ -1,5 +1,6 @@
-//! Sides that are given the same wrong row are equal. Where they wrote while no node ran, each write is concurrent with all of
-//! the others: so the channel's rule says which row is to stay.
+//! Checks that the conflict rule chose the right row, because sites that all have the same wrong row are
+//! still equal. The sites write while no node runs, so all writes are concurrent and the rule alone
+//! determines the winner.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,7 @@ use crate::servers::row_text;
 /// Of one table, by primary key. A row begins with its [`WRITTEN_AT`], so no two writes give the same, and the later is greater.
 type RowsByKey = BTreeMap<String, String>;
 
-/// What the sides had before and behind their writes. All by table.
+/// The rows that the sites had before and after their writes, by table.
 pub(super) struct Contest {
     before: Vec<RowsByKey>,
     /// By [`Side`].
@@ -33,7 +34,7 @@ impl Bench {
         Ok(Contest { before: self.rows_by_key(Side::Sh, run).await, left: Vec::new() })
     }
 
-    /// Behind the writes, while no node runs yet.
+    /// Records each site's rows after the writes, before any node runs.
     pub(super) async fn note_what_is_left(&mut self, run: &Run<'_>, contest: &mut Contest) {
         for &side in self.sides() {
             contest.left.push(self.rows_by_key(side, run).await);
@@ -127,17 +128,19 @@ impl Bench {
     }
 }
 
-/// No key has it.
+/// A separator that occurs in no key.
 const APART: &str = "is the key of";
 
 fn shown(table: &Table, columns: impl Iterator<Item = usize>, phase: usize) -> String {
     columns.map(|at| table.columns[at].shown_in(phase)).collect::<Vec<String>>().join(", ")
 }
 
-/// What a key may end with that had `before`, and of which the sides `left` these rows. None: no row.
+/// Returns the rows with which a key may end, given its row `before` and the rows that the sites `left`.
+/// `None` means no row.
 ///
-/// A side without the row may have had it meanwhile, which nothing shows. Whether that row or its delete meets another side's
-/// hangs on batches; and of two deletes the later has only its own side's rank against a third.
+/// A site without the row may have had it in between, which nothing shows. Whether that row or its delete
+/// conflicts with another site's depends on batching. Of two deletes, the later has only its own site's
+/// priority against a third site.
 fn may_stay<R: Copy + Ord>(
     precedence: Precedence,
     ways: CaseWays,

@@ -1,5 +1,5 @@
-//! Sides that are given the same wrong value are equal. Where they write the same rows nobody knows which write is to stay, but
-//! each value is one that some statement has.
+//! Checks that every value in a table is one that some statement wrote, because sites that all have the same
+//! corrupted value are still equal. This works even where the winning write is unknown.
 
 use mysql_async::prelude::Queryable;
 

@@ -1,4 +1,5 @@
-//! The channels that cases run in.
+//! The channel configurations in which differential test cases run, with their topology, conflict rule and
+//! DDL policy.
 
 use super::Side;
 use super::schema::WRITTEN_AT;
@@ -76,8 +77,9 @@ pub struct Channel {
 }
 
 impl Channel {
-    /// Of versions of one time sh's is the least, gz's the next and bj's the greatest. Each of them decides in some channel, for
-    /// what a ruling needs to beat both rows differs with that.
+    /// Among versions with the same time, sh's is the lowest, then gz's, and bj's is the highest. Each site
+    /// is the deciding one in some channel, because that affects which version a ruling needs to beat both
+    /// rows.
     pub const OF_TWO: &[Channel] = &[
         Channel::new("one", CaseWays::One, "consistency = 'transaction'"),
         Channel::new("two", CaseWays::Two, "consistency = 'transaction'"),

@@ -1,8 +1,10 @@
-//! Tables of a case, and how they are altered.
+//! The tables, columns and keys of a differential test case, and the `ALTER TABLE` statements that change
+//! them.
 
 use super::{CasePart, LeftOut};
 
-/// A column of values that the least packet holds only as they are, or one by one. No statement makes it NULL.
+/// The column whose values are so large that the smallest packet holds only one of them, without encoding. No
+/// statement sets it to NULL.
 pub const VAST: &str = "vast";
 
 /// A column in which the server keeps the microsecond of a row's last write.
@@ -92,7 +94,7 @@ impl TableChange {
 }
 
 impl CaseColumn {
-    /// Whether statements may give it values.
+    /// Whether the server computes it, so that statements must not give it values.
     pub fn is_generated(&self) -> bool {
         self.definition.contains(" AS (")
     }
@@ -179,9 +181,9 @@ impl Table {
         format!("CREATE TABLE {name} ({}) DEFAULT CHARSET utf8mb4 COLLATE utf8mb4_bin", columns.join(", "))
     }
 
-    /// Servers damage such an index by themselves: at a rollback to a savepoint, where a statement of several rows meets a
-    /// duplicate, and where a new row gets a lower key in its transaction. So its case has no savepoints, it is written row by
-    /// row, and no `REPLACE` or assignment changes a key.
+    /// Servers corrupt a FULLTEXT index by themselves: at a rollback to a savepoint, when a multi-row
+    /// statement meets a duplicate, and when a new row gets a lower key in its transaction. Such a case
+    /// therefore has no savepoints, is written row by row, and changes no key by `REPLACE` or assignment.
     pub fn has_fulltext(&self) -> bool {
         self.columns.iter().any(|column| column.definition.contains("FULLTEXT"))
     }

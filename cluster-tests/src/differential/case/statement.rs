@@ -1,4 +1,4 @@
-//! Statements that write rows.
+//! The inserts, updates, deletes and savepoints of a differential test case, and their rendering as SQL.
 
 use super::{Case, CasePart, LeftOut};
 
@@ -52,7 +52,8 @@ pub enum Action {
         column: usize,
         ids: (i32, i32),
     },
-    /// Logs more than a part of a large transaction holds: what follows is in the next one.
+    /// Logs more than one part of a large transaction holds, so that the following statements are in the next
+    /// part.
     Ballast,
     Savepoint(u32),
     RollbackTo(u32),

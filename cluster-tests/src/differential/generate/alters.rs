@@ -1,4 +1,5 @@
-//! Cases about tables that the sides alter at different times, and while no node runs.
+//! Generates differential test cases in which the sites alter a table at different times, or while no node
+//! runs.
 
 use std::time::Duration;
 
@@ -18,11 +19,12 @@ const PHASES: usize = 3;
 const TRANSACTIONS_MAX: usize = 8;
 const COUNTS_MAX: usize = 50;
 const COLUMNS_MAX: usize = 3;
-/// Of a wide table. There are hundreds of pairs of types: one a case would hardly ever meet a rare way of a row.
+/// The number of columns of a wide table. There are hundreds of pairs of types, so one pair for each case
+/// would hardly ever reach a rare code path.
 const MANY_COLUMNS: usize = 30;
 const PAUSES_MS: [u64; 4] = [0, 3, 8, 20];
 
-/// Types that a column may go between, each to each other, and values that all of them hold.
+/// Types between which a column can be converted, and values that all of them can hold.
 struct ConvertibleTypes {
     types: &'static [&'static str],
     values: &'static [&'static str],

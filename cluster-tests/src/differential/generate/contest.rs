@@ -1,4 +1,5 @@
-//! Makes the last phase of a case a [contest](CaseRows::Contested).
+//! Turns the last phase of a case into [concurrent writes](CaseRows::Contested), so that the winner of each
+//! conflict can be predicted and checked.
 
 use super::Dice;
 use crate::differential::case::schema::{CaseColumn, CaseKey, KeyKind, TableChange, WRITTEN_AT};
@@ -16,7 +17,7 @@ pub(super) fn contest(dice: &mut Dice, mut case: Case) -> Case {
         return case;
     }
     case.rows = CaseRows::Contested;
-    // By these the fate of one row hangs on another.
+    // With unique or foreign keys, the outcome for one row would depend on another.
     let is_apart = |key: &CaseKey| matches!(key.kind, KeyKind::Plain | KeyKind::Check);
     for table in &mut case.tables {
         table.keys.retain(is_apart);

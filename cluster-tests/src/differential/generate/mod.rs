@@ -1,4 +1,4 @@
-//! Draws a case from a seed.
+//! Generates a random differential test case from a seed: its channel, tables, DDL and writes.
 
 mod alters;
 mod contest;
@@ -22,7 +22,8 @@ use crate::servers::Flavour;
 const TABLES_MAX: usize = 2;
 const PHASES_MAX: usize = 3;
 const TRANSACTIONS_MAX: usize = 12;
-/// Of so many seeds one gives a case that is [tight](Case::is_tight): it takes as long as ten others.
+/// One in this many seeds gives a case with [very large values](Case::is_tight), which takes as long as ten
+/// others.
 const SEEDS_A_TIGHT_CASE: u64 = 61;
 
 /// The source of all choices of a case.

@@ -1,4 +1,5 @@
-//! What may befall any case: large transactions, XA, and nodes or sessions that are killed.
+//! Randomly adds complications to a generated case: large transactions, XA transactions, and killed nodes or
+//! sessions.
 
 use rand::Rng;
 
@@ -6,7 +7,7 @@ use super::Dice;
 use crate::differential::case::statement::{Action, CaseStatement};
 use crate::differential::case::{CasePhase, CaseWays, TransactionEnd, Victim};
 
-/// Megabytes take their time.
+/// Each of these statements logs over a megabyte, which is slow.
 const BALLASTS_MAX: usize = 4;
 
 /// Leaves most cases as they are.

@@ -1,4 +1,5 @@
-//! Tables, their keys, and how they are altered.
+//! Generates the random tables of a differential test case, with their columns, keys and `ALTER TABLE`
+//! statements.
 
 use rand::Rng;
 
@@ -31,8 +32,8 @@ const WIDER: [(&str, &str); 7] = [
     ("VARCHAR(60) COLLATE utf8mb4_general_ci", "VARCHAR(70) COLLATE utf8mb4_general_ci"),
 ];
 
-/// The types that both servers have. Left out are what a row has room for once only, what is about a
-/// column of another name, and what the flavours keep in forms of their own.
+/// Returns the types that both servers have. It omits types that fit only once in a row, that refer to
+/// another column, or that the flavours store differently.
 fn pool(flavours: [Flavour; 2], keyed: bool) -> Vec<&'static types::TypeColumn> {
     let across = flavours[0] != flavours[1];
     let own_form =

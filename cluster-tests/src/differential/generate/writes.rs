@@ -1,4 +1,4 @@
-//! Transactions and their statements.
+//! Generates the random transactions and statements of a differential test case.
 
 use rand::Rng;
 

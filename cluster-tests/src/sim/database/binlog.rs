@@ -1,4 +1,4 @@
-//! The binlog: transactions in the order of their commits.
+//! The binlog of the simulator's model database, which lists its transactions in commit order.
 
 pub mod conflict_log;
 pub mod ddl;
@@ -71,7 +71,8 @@ pub struct Logged {
     /// Whole seconds of the server's clock at its commit.
     pub time: Micros,
     pub events: Vec<BinlogEvent>,
-    /// A channel wrote it, whatever its marks say: what a reader cannot know, and the oracles do.
+    /// Whether a channel wrote it. The oracles know this regardless of its marks, but a reader of the binlog
+    /// does not.
     pub foreign: bool,
 }
 
@@ -117,17 +118,17 @@ impl Database {
     /// Records a conflict for the oracles. The conflict resolver reads [`Database::conflict_log`] instead.
     ///
     /// # Errors
-    /// Gone.
+    /// The connection is gone.
     pub fn record_conflict(&mut self, session: SessionId, record: &ConflictRecord) -> Result<(), Denied> {
         let ConflictRecord { key, incoming_version: incoming, local_version: local, verdict, .. } = *record;
         self.session(session)?.events.push(BinlogEvent::Conflict { key, incoming, local, verdict });
         Ok(())
     }
 
-    /// The same for a record of another kind.
+    /// Like [`Database::record_conflict`], for any other kind of record.
     ///
     /// # Errors
-    /// Gone.
+    /// The connection is gone.
     pub fn record(&mut self, session: SessionId, event: BinlogEvent) -> Result<(), Denied> {
         self.session(session)?.events.push(event);
         Ok(())

@@ -1,5 +1,5 @@
-//! Statements: what they look up, what they lock, what they change. A statement that has to wait is
-//! run again from its beginning: up to there it has only taken locks.
+//! Row statements in the simulator's model database: what they look up, lock and change. A statement that
+//! must wait is later run again from its start, which is safe because it has only taken locks so far.
 
 use weft_core::sink::step::Isolation;
 
@@ -12,10 +12,11 @@ fn has_index(table: TableId) -> bool {
 }
 
 impl Database {
-    /// Looks a row up by primary key and locks it, and its gap if it is not there (REPEATABLE READ).
+    /// Looks up a row by its primary key and locks it. Under REPEATABLE READ, it locks the gap if the row
+    /// does not exist.
     ///
     /// # Errors
-    /// Waits, or gone.
+    /// The statement must wait, or the connection is gone.
     pub fn lock_by_id(&mut self, session: SessionId, table: TableId, id: u16) -> Result<Option<Row>, Denied> {
         let repeatable = self.session(session)?.isolation == Isolation::RepeatableRead;
         let (index, entry) = (IndexId::Primary(table), (id, 0));
@@ -35,10 +36,10 @@ impl Database {
         Ok(row)
     }
 
-    /// Looks up the row that holds a unique value and locks it, or the value's gap.
+    /// Looks up the row that holds a unique value and locks it, or else locks the value's gap.
     ///
     /// # Errors
-    /// Waits, or gone.
+    /// The statement must wait, or the connection is gone.
     pub fn lock_by_unique(
         &mut self,
         session: SessionId,
@@ -75,7 +76,7 @@ impl Database {
     /// Inserts a row.
     ///
     /// # Errors
-    /// Waits, duplicate, or gone.
+    /// The statement must wait, a key is a duplicate, or the connection is gone.
     pub fn insert(&mut self, session: SessionId, table: TableId, row: Row) -> Result<(), Denied> {
         self.session(session)?;
         let held = self.holds(session, IndexId::Primary(table), (row.id, 0));
@@ -91,10 +92,10 @@ impl Database {
         Ok(())
     }
 
-    /// Updates the row with this id to `to`, whose id may be another.
+    /// Updates the row with this id to `to`, which may have another id.
     ///
     /// # Errors
-    /// Waits, duplicate, missing, or gone.
+    /// The statement must wait, a key is a duplicate, the row is missing, or the connection is gone.
     pub fn update(&mut self, session: SessionId, table: TableId, id: u16, to: Row) -> Result<(), Denied> {
         let Some(before) = self.lock_by_id(session, table, id)? else { return Err(Denied::Missing) };
         if to.id != id {
@@ -111,7 +112,7 @@ impl Database {
     /// Deletes the row with this id.
     ///
     /// # Errors
-    /// Waits, missing, or gone.
+    /// The statement must wait, the row is missing, or the connection is gone.
     pub fn delete(&mut self, session: SessionId, table: TableId, id: u16) -> Result<(), Denied> {
         let Some(before) = self.lock_by_id(session, table, id)? else { return Err(Denied::Missing) };
         self.give_up_unique(session, table, before)?;
@@ -143,8 +144,8 @@ impl Database {
         self.lock_record(session, IndexId::Unique(table), (row.unique, row.id), Mode::Exclusive)
     }
 
-    /// A place in the secondary index. The look for duplicates locks the equal entries and what is
-    /// before and behind them, under READ COMMITTED too.
+    /// Claims an entry in the secondary index. The duplicate check locks the equal entries and the gaps
+    /// around them, even under READ COMMITTED.
     fn take_unique(&mut self, session: SessionId, table: TableId, row: Row) -> Result<(), Denied> {
         if !has_index(table) {
             return Ok(());

@@ -1,4 +1,5 @@
-//! `weft.credit`: a table like others, whose rows are theirs who has locked the row that they are of.
+//! The model of `weft.credit`, which the merge rule uses. Its rows are transactional, and are protected by
+//! the lock on the user's row that they belong to.
 
 use weft_core::key_hash::KeyHash;
 use weft_core::sink::merge::Credit;
@@ -11,7 +12,7 @@ impl Database {
     }
 
     /// # Errors
-    /// Gone.
+    /// The connection is gone.
     pub fn write_credit(
         &mut self,
         session: SessionId,

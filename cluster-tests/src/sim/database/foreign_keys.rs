@@ -1,4 +1,5 @@
-//! Foreign keys as InnoDB enforces them for applications. The rows that a cascade changes are not logged.
+//! Foreign keys in the simulator's model database, as InnoDB enforces them for applications. The rows that a
+//! cascade changes are not logged.
 
 use weft_core::cascade::ReferentialAction;
 use weft_core::sink::step::Isolation;

@@ -1,8 +1,7 @@
-//! Locks of index records and of the gaps between them.
+//! Record locks and gap locks in the simulator's model database.
 //!
-//! A gap is an interval of values, whose ends were entries of the index when it was locked; InnoDB
-//! ties gap locks to records and hands them on when entries come, which is the same. Gap locks stop
-//! nobody but who inserts.
+//! A gap is an interval of values whose ends were index entries when it was locked. InnoDB attaches gap locks
+//! to records and passes them on to new entries, which has the same effect. Gap locks block only inserts.
 
 use std::ops::Bound;
 

@@ -1,4 +1,5 @@
-//! `weft.mark`: rows with an epoch fence, and the named locks of their owners.
+//! The model of `weft.mark`: one row for each shard, fenced by its epoch, and the named locks that the
+//! shards' owners hold.
 
 use weft_core::mark::{Epoch, Mark};
 
@@ -21,10 +22,10 @@ impl StoredMark {
 }
 
 impl Database {
-    /// Updates a mark row if no newer epoch stands there. False: one does.
+    /// Updates a mark row. Returns false, and changes nothing, if the row has a newer epoch.
     ///
     /// # Errors
-    /// Waits, or gone.
+    /// The statement must wait, or the connection is gone.
     pub fn write_mark(
         &mut self,
         session: SessionId,
@@ -64,7 +65,7 @@ impl Database {
         Ok(self.marks.get(&of).cloned())
     }
 
-    /// What a transaction wrote to marks stands now.
+    /// Makes a transaction's writes to marks permanent.
     pub(super) fn settle_marks(&mut self, undo: &[Undo]) {
         for undo in undo {
             if let Undo::Mark(of) = undo {

@@ -1,9 +1,9 @@
-//! A model of a database server: rows in a primary and a secondary unique index, record and gap
-//! locks, undo and savepoints, marks with their epochs, owner locks, and a binlog in commit order.
+//! The simulator's model of a database server. It has rows with a primary and a secondary unique index,
+//! record and gap locks, undo and savepoints, Weft's marks and owner locks, and a binlog in commit order.
 //!
-//! Its locks and its binlog were compared with a real server's by random scripts (`tests/model.rs`).
-//! Rows that are deleted stay in the indexes as marked entries until they are purged, as InnoDB's do;
-//! gaps lie between the entries.
+//! Random scripts compare its locks and binlog with a real server's (`tests/servers/model.rs`). As in InnoDB,
+//! deleted rows stay in the indexes as delete-marked entries until they are purged, and gaps lie between the
+//! entries.
 
 mod binlog;
 mod change;
@@ -40,10 +40,10 @@ pub struct MarkId {
     pub shard: u16,
 }
 
-/// A connection, numbered for ever.
+/// A connection's id. Ids are never reused.
 pub type SessionId = u32;
 
-/// Why a statement did not do what it was to do. Nothing of it is left but locks.
+/// Why a statement failed. Only its locks remain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Denied {
     /// Another session holds a lock that is in the way.

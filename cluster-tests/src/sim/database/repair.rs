@@ -1,4 +1,5 @@
-//! What a repair and its scene need of a server: consistent reads, and writes that bypass the binlog.
+//! The operations of the model database that repairs and their tests need: consistent reads, and writes that
+//! bypass the binlog.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Who a server is, and what becomes of its history when it is replaced by a replica, or crashes
-//! without having synced its last commits.
+//! The identity, GTIDs and binlog files of a model database, and what happens to them when a replica is
+//! promoted or a crash loses unsynced commits.
 
 use std::collections::BTreeMap;
 
@@ -99,7 +99,7 @@ impl Database {
     /// GTIDs are the same, its files and positions are its own.
     pub fn promoted(&self, kept: usize, server_id: u32) -> Database {
         let mut replica = Database { server_id, next_session: self.next_session, ..Database::default() };
-        // It writes more beside each transaction than its primary did, so that no place is the same.
+        // The replica's transactions are larger than its primary's, so that no binlog position is the same.
         replica.transaction_bytes = self.transaction_bytes + 7;
         replica.load(&self.loaded);
         for (logged, number) in self.binlog[..kept].iter().zip(1..) {
@@ -129,7 +129,7 @@ impl Database {
         after.binlog = self.binlog[..kept].to_vec();
         let binlog = std::mem::take(&mut self.binlog);
         binlog[..kept].iter().for_each(|logged| after.redo(logged));
-        // Its numbers are given again.
+        // The lost GTID sequence numbers are reused.
         after.sequence = after.binlog.last().map_or(0, |logged| logged.gtid.sequence);
         after.purge();
         after.rotate();

@@ -1,6 +1,7 @@
-//! The network: streams and datagrams between hosts, with delays, and links that are cut one way or both.
+//! The simulated network. It carries streams and datagrams between hosts with delays, and its links can be
+//! cut in one or both directions.
 //!
-//! As TCP does, a link that is cut holds back what is sent and delivers it once it is mended.
+//! As with TCP, a cut link holds back what is sent, and delivers it once the link is restored.
 
 mod stream;
 
@@ -46,9 +47,9 @@ struct State {
     sent: u64,
     /// From and to, by name of the host.
     cuts: BTreeSet<(String, String)>,
-    /// Hosts without power: no word comes from them any more, not even that a connection ended.
+    /// Hosts without power. They send nothing, not even the end of a connection.
     dark: BTreeSet<String>,
-    /// Most milliseconds that something is on the way within a site, and between two.
+    /// The maximum delays in milliseconds, within a site and between sites.
     delays_ms: [u64; 2],
 }
 

@@ -1,4 +1,4 @@
-//! One end of a connection.
+//! One end of a simulated TCP connection, which implements `AsyncRead` and `AsyncWrite`.
 
 use std::io::{Error, ErrorKind, Result};
 use std::pin::Pin;

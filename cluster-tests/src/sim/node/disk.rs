@@ -1,4 +1,5 @@
-//! What a node's machine keeps when the process is gone.
+//! The disk of a simulated node, which survives the process. It holds the event buffers, stored state and
+//! archives, and it can fill up or lose unsynced data.
 
 use std::collections::VecDeque;
 
@@ -55,7 +56,7 @@ impl Disk {
         Disk { raft: ModelRaftDisk::default(), instances: (0..groups).map(files).collect() }
     }
 
-    /// Of what was not synced, some is left.
+    /// Simulates a power loss, which keeps only some of the unsynced data.
     pub fn lose_power(&self, rng: &mut StdRng) {
         for InstanceFiles { buffer, store, archive, .. } in &self.instances {
             let before = buffer.newest();
@@ -77,7 +78,7 @@ impl Disk {
             ends.extend(buffer.newest().map(|newest| (now_ms(), newest)));
             while let Some((_, end)) = ends.pop_front_if(|(at, _)| *at + held_ms <= now_ms()) {
                 let end = end.min(buffer.kept_after());
-                // Not if it was begun anew meanwhile.
+                // Nothing is dropped if the buffer was reset meanwhile.
                 if buffer.oldest().is_some_and(|oldest| oldest < end) && buffer.newest() > Some(end) {
                     buffer.forget_up_to(end);
                 }

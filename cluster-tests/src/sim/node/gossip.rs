@@ -1,5 +1,5 @@
-//! Gossip: what nodes tell of themselves and of others. Only its way through the network is a model; who lives is
-//! decided by the real roll.
+//! Sends a simulated node's gossip. Only the transport is a model, and the product's own failure detector
+//! decides which nodes are alive.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -28,7 +28,7 @@ pub fn peer_address(host: &str) -> String {
     format!("{host}:7400")
 }
 
-/// Speaks for a node for ever. `started` rises from start to start of it.
+/// Gossips for a node for ever. `started` increases with each start of the node.
 pub async fn speak(
     net: Net,
     node: String,
@@ -73,7 +73,8 @@ pub async fn speak(
     }
 }
 
-/// Nobody sends there; runs of one id at two addresses would be two nodes.
+/// Returns a stable dummy address, to which nothing is sent. One id at two addresses would count as two
+/// nodes.
 fn address(node: &str) -> SocketAddr {
     let port = node.bytes().fold(7u16, |port, byte| port.wrapping_mul(31).wrapping_add(u16::from(byte)));
     SocketAddr::from((Ipv4Addr::LOCALHOST, port))

@@ -1,4 +1,5 @@
-//! The process of a node: a runtime of its own, whose time passes only when it is let run.
+//! The process of a simulated node: its own tokio runtime, whose time advances only while the simulator runs
+//! it.
 
 use std::time::Duration;
 

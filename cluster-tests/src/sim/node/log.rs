@@ -1,4 +1,4 @@
-//! The nodes' own log, for one who looks at a single run.
+//! Prints the simulated nodes' log, with the simulated time and the node's name, for debugging a single run.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -13,7 +13,7 @@ thread_local! {
     static NODE: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
-/// What is logged from now on on this thread is this node's.
+/// Attributes what this thread logs from now on to this node.
 pub fn speaks(node: &str) {
     NODE.with_borrow_mut(|known| {
         known.clear();

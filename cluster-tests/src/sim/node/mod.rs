@@ -1,4 +1,5 @@
-//! A Weft node as its process is: the real group, plan, seat and posts, on ports of the simulation.
+//! Starts a simulated node in the same steps as `weft node`. It runs the real consensus group, planner,
+//! membership and instance workers, on the simulator's ports.
 
 mod ddl_and_rules;
 pub mod disk;
@@ -100,7 +101,8 @@ impl NodeProcess {
         self.running.get().map_or(&[], |running| &running.posts)
     }
 
-    /// The epoch of the assignment, if the node takes this instance of its site for its own to serve now.
+    /// Returns the epoch of the assignment, if the node currently believes that it serves this instance of
+    /// its site.
     pub fn serves(&self, instance: usize) -> Option<u64> {
         let Running { group, posts } = self.running.get()?;
         let Role::Serve { epoch } = *posts[instance].role.borrow() else { return None };
@@ -108,7 +110,7 @@ impl NodeProcess {
         group.has_lease().then_some(epoch)
     }
 
-    /// Whether it goes on with the work of the instance, though its lease has ended.
+    /// Returns whether the node still serves the instance although its lease has ended.
     pub fn overstays(&self, instance: usize) -> bool {
         self.running.get().is_some_and(|running| running.posts[instance].is_served())
             && self.serves(instance).is_none()

@@ -1,5 +1,5 @@
-//! What a node has for the instances of its site: the real replicators, followers and channels, on ports of the
-//! simulation.
+//! Builds the instance workers of a simulated node. They run the real replicators, followers and directions
+//! on the simulator's ports.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,7 +48,7 @@ use crate::sim::topology::{InstancePlace, tables};
 
 const FOLLOW_WINDOW_BYTES: u64 = 64 << 10;
 
-/// What a process brings to its posts.
+/// What a process provides to its instance workers.
 pub struct ProcessPorts<'a> {
     pub peers: &'a Arc<dyn Peers>,
     pub clock: &'a Arc<dyn Clock>,

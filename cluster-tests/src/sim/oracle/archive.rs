@@ -1,5 +1,5 @@
-//! A replica that reads a node's archive from its start gets the transactions of the current primary: all of them, each
-//! once, in order, and none that a crash or a promotion has lost.
+//! Checks the binlog archive. A replica that reads a node's archive from its start must get all transactions
+//! of the current primary, each once and in order, and none that a crash or a promotion has lost.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! What must hold of the binlogs: no change comes twice or goes round, and transactions arrive whole and in order.
+//! Checks the binlogs of the model databases. No change may be applied twice or return to its origin, and
+//! transactions must arrive whole and in order.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! What must hold of tables with foreign keys, once the sites are at rest and equal.
+//! Checks tables with foreign keys once the sites have converged. Every orphan must be reported, and every
+//! lost write must be recorded.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,11 +32,11 @@ pub fn orphans_are_reported(keys: &[ModelKey], databases: &[&Database]) -> Resul
     Ok(())
 }
 
-/// Every value that an application wrote is still there, or was replaced by an application or its cascade, or some site has a
-/// record of its row.
+/// Checks that every value that an application wrote is still there, was replaced by an application or its
+/// cascade, or has a record of its row at some site.
 ///
 /// # Errors
-/// One is gone without a word.
+/// A value was lost silently.
 pub fn losses_are_on_record(databases: &[&Database]) -> Result<(), Failure> {
     let (mut written, mut replaced) = (BTreeMap::<u64, RowPlace>::new(), BTreeSet::new());
     let mut recorded = BTreeSet::new();

@@ -1,5 +1,5 @@
-//! A consumer that applies a feed's messages in order, and drops the ids that it has seen, ends with the database's rows.
-//! An exactly-once sink has no id twice.
+//! Checks the feeds. A consumer that applies a feed's messages in order, and drops repeated ids, must end
+//! with the database's rows. An exactly-once sink must have no id twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 

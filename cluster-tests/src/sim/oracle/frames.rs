@@ -1,4 +1,5 @@
-//! Whoever captures or copies a transaction gets the same frames, and nobody captures behind a loss.
+//! Checks the event buffers. Every node that captures or copies a transaction must get the same frames, and
+//! capture must not continue after the server has lost captured commits.
 
 use std::collections::BTreeMap;
 
@@ -28,13 +29,13 @@ pub struct FrameOracle {
     pub newest_change: Scn,
     /// The greatest sequence.
     captured_to: u64,
-    /// The server does not have all that was captured: a person has to see to it.
+    /// The server lacks something that was captured, so an operator must intervene.
     pub lacks: bool,
     /// So many transactions of the server's binlog were captured before it had a gap.
     pub before_gap: usize,
     /// A node may read frames again without the ledger of their time.
     pub may_lack_bases: bool,
-    /// The epoch in which capture began anew last.
+    /// The epoch in which capture last restarted after a gap.
     begun_anew_in: u32,
 }
 

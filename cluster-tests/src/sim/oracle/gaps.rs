@@ -1,4 +1,5 @@
-//! Writes in a gap have no version, and lose to other sites' changes: never without a record.
+//! Checks the writes that capture missed in a gap. They have no version, so they lose to other sites'
+//! changes, but each such loss must be recorded in the conflict log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -1,19 +1,19 @@
-//! What must hold, whatever happens.
+//! The simulator's oracles, which check the invariants that must hold under all faults.
 //!
-//! | file | looks at |
+//! | Module | What it checks |
 //! |---|---|
-//! | `serving` | who believes to serve an instance |
-//! | `frames` | what comes into any node's event buffer |
-//! | `versions` | the versions in those frames, and the rows that they stand for |
-//! | `records` | the writes that lost, and what the sites have of them in `weft.conflict` |
-//! | `gaps` | the same for writes that nobody captured |
-//! | `families` | orphans, and the writes that were lost in tables with foreign keys |
-//! | `ddl` | how often each DDL statement runs, and its order among the rows |
-//! | `rules` | which row a conflict rule keeps |
-//! | `feeds` | the messages at a sink |
-//! | `archive` | what a replica would read from an archive |
-//! | `binlogs` | what the databases commit |
-//! | `stops` | why a capture or a direction says that it stands still |
+//! | `serving` | Which nodes believe that they serve an instance. |
+//! | `frames` | The frames in every node's event buffer. |
+//! | `versions` | The versions in those frames, and the rows that they belong to. |
+//! | `records` | That writes which lost are recorded in `weft.conflict`. |
+//! | `gaps` | The same for writes that were never captured. |
+//! | `families` | Orphans, and lost writes in tables with foreign keys. |
+//! | `ddl` | How often each DDL statement runs, and its order among the rows. |
+//! | `rules` | Which row a conflict rule keeps. |
+//! | `feeds` | The messages at a sink. |
+//! | `archive` | What a replica would read from an archive. |
+//! | `binlogs` | What the databases commit. |
+//! | `stops` | The reasons for which capture or a direction has stopped. |
 
 pub(super) mod archive;
 pub(super) mod binlogs;
@@ -28,16 +28,17 @@ pub(super) mod serving;
 pub(super) mod stops;
 pub(super) mod versions;
 
-/// Which of the oracles saw something.
+/// The invariant that an oracle found broken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Broken {
-    /// No fault: a node has dropped its versions and said so, and nothing is promised from here on.
+    /// This is not a failure. A node has reported that it dropped its versions, so nothing is guaranteed from
+    /// here on.
     AtLimit,
     /// A task of a node panicked.
     Panicked,
     /// Two nodes serve one instance.
     ServedTwice,
-    /// A node serves on behind the end of its lease.
+    /// A node keeps serving after its lease has ended.
     Overstayed,
     /// A transaction was stamped differently when it was read again.
     StampsDiffer,
@@ -65,7 +66,7 @@ pub enum Broken {
     Split,
     /// After quiet a binlog grew by more than heartbeats.
     NotQuiet,
-    /// The sites do not come to rest.
+    /// The sites never become idle.
     NoEnd,
     /// Something stopped without a cause.
     StoppedForNothing,

@@ -1,5 +1,5 @@
-//! What is lost is on record: a write that no later writer has seen is the newest of its row, or some site has it as the
-//! loser of a conflict.
+//! Checks that no write is lost silently. A write that no later writer has seen must be the newest of its
+//! row, or be recorded at some site as the loser of a conflict.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

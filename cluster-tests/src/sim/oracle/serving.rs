@@ -1,8 +1,8 @@
-//! Who may serve what: one node at a time.
+//! Checks that only one node at a time serves an instance.
 //!
-//! A node that is to give an instance away while it lives may learn of that later than the one that is to have it.
-//! Until then both believe that they serve it: for no longer than a lease lasts, as a lease is only renewed once all
-//! that was agreed before is known. Marks tell which of the two may write.
+//! When an instance is reassigned, its old node may learn of that later than its new one, and until then both
+//! believe that they serve it. This may last no longer than a lease, because a lease is renewed only after
+//! all earlier decisions are known. The marks determine which of the two may write.
 
 use weft_actors::site::Timing;
 
@@ -21,7 +21,7 @@ pub struct ServingOracle {
     newest: Option<ServingClaim>,
     /// Who served last, be it before a time in which nobody did.
     last: Option<usize>,
-    /// When no more than one believed so, in milliseconds.
+    /// The last time, in milliseconds, at which at most one node claimed the instance.
     alone_ms: u64,
     /// Since when some node serves without a lease, likewise.
     overstayed_ms: Option<u64>,

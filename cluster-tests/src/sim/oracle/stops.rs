@@ -1,4 +1,5 @@
-//! Nothing asks for a person without a cause. Judged by the status that an operator would see.
+//! Checks that neither capture nor a direction stops for an operator without a real cause. It reads the same
+//! status that an operator would see.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use super::{Broken, Failure};
 use crate::sim::coverage::{Situation, saw, saw_if};
 use crate::sim::instance::Instance;
 
-/// Why capture stands still until a person comes; None: it does not.
+/// Returns why capture is stopped until an operator intervenes, or `None` if it is not.
 pub fn halted(post: &Post) -> Option<Reason> {
     let health = post.captured.as_ref()?.args.board.get();
     health.standstill.filter(|why| health.lacks_history || why.is_gap())

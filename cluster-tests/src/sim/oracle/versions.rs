@@ -1,4 +1,5 @@
-//! The versions of a key only rise, each is given once, at its origin, and every site ends with the greatest.
+//! Checks row versions. The versions of a key must only increase, each must be assigned once at its origin,
+//! and every site must end with the greatest.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +29,7 @@ pub struct VersionOracle {
     merges: bool,
     /// Servers change rows without logging that, so the versions do not say what a row is.
     is_linked: bool,
-    /// Capture may go on where the server, or the ledger, has lost what was captured.
+    /// Whether capture may resume after the server or the ledger has lost captured changes.
     begins_anew: bool,
     /// What each key stands for.
     places: BTreeMap<KeyHash, RowPlace>,

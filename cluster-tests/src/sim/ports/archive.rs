@@ -1,7 +1,8 @@
-//! A model database as the source of an archive.
+//! Implements the archiver's source port on a model database.
 //!
-//! An archive checks the position of every byte, whereas the model gives all transactions the same size. So these dumps
-//! have the same files and events as those of capture, but the positions that the events' sizes add up to.
+//! An archive checks the position of every byte, whereas the model gives all transactions the same size.
+//! These dumps therefore have the same files and events as those of capture, but with positions that follow
+//! from the events' real sizes.
 
 use std::collections::BTreeMap;
 

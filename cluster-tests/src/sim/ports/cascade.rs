@@ -1,4 +1,4 @@
-//! The steps of a cascade as statements at the model database.
+//! Runs the applier's steps for a foreign key cascade as statements on a model database.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! The conflict log of the deciding site as its shards write it and as the conflict resolver reads it, and a webhook.
+//! Implements the conflict resolver's ports on a model database: the conflict log that the deciding site's
+//! shards write, the row locks, and a simulated webhook.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Fills a site through its real direction: what the copier of `weft node` and its sessions are for real servers.
+//! Simulates the initial copy. It replaces the copier of `weft node` and its SQL sessions, and feeds chunks
+//! of rows into the real direction.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! The session in which a direction runs DDL at a model database, and what it asks its source about tables.
+//! Implements the ports for DDL on model databases: the session in which a direction runs a statement at its
+//! target, and its questions to the source about tables.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

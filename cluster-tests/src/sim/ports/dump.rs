@@ -1,4 +1,4 @@
-//! A binlog dump under way.
+//! A running binlog dump of a model database, which streams events to capture.
 
 use futures::FutureExt;
 use futures::future::BoxFuture;

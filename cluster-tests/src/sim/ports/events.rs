@@ -1,4 +1,5 @@
-//! The model database's binlog as the bytes of events, as MariaDB sends them to a replica without checksums.
+//! Encodes the model database's binlog as real binlog events, as MariaDB sends them to a replica without
+//! checksums.
 
 mod own_tables;
 

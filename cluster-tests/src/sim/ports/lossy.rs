@@ -1,4 +1,5 @@
-//! A peer link that loses evictions: see [`Mutation::NoEvictionForwarding`](crate::sim::mutation::Mutation).
+//! A deliberately faulty peer link that drops evictions from frames. It implements
+//! [`Mutation::NoEvictionForwarding`](crate::sim::mutation::Mutation).
 
 use std::sync::Arc;
 

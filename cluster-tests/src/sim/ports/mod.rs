@@ -1,4 +1,5 @@
-//! An instance as the actors see it: what `weft-mysql` is for a real server.
+//! Implements the actors' database ports on a simulated instance, as `weft-mysql` does for a real server.
+//! Every request travels over the simulated network and can fail.
 
 pub mod archive;
 mod cascade;
@@ -24,7 +25,7 @@ use super::instance::{Instance, ModelServer};
 use super::net::Net;
 use super::setup::Setup;
 
-/// The way from a node to a server.
+/// The network path from a node to a server.
 #[derive(Clone)]
 pub struct ServerRoute {
     pub net: Net,
@@ -34,7 +35,8 @@ pub struct ServerRoute {
 }
 
 impl ServerRoute {
-    /// Asks the server. None: no answer came, and nobody knows whether it did what was asked.
+    /// Sends a request to the server. Returns `None` if no reply arrived, in which case it may or may not
+    /// have been carried out.
     async fn ask<T>(&self, what: impl FnOnce(&mut ModelServer) -> T) -> Option<T> {
         self.be_slow().await;
         if !self.net.travel(&self.node, &self.instance.name).await {

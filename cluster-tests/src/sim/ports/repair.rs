@@ -1,4 +1,4 @@
-//! The sessions of a repair at a model database.
+//! Implements the session with which a repair reads, locks and rewrites rows, on a model database.
 
 use std::collections::BTreeMap;
 

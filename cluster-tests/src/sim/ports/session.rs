@@ -1,4 +1,5 @@
-//! A shard's connection to a model database.
+//! Implements a shard's connection on a model database. It runs the applier's steps, waits for locks, and
+//! sometimes breaks.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! A model database as a source: its binlog, and where Weft's history of it begins.
+//! Implements the source ports on a model database: its binlog, its table definitions, and Weft's stored
+//! start positions and heartbeats.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Steps of the apply engine as statements at the model database.
+//! Runs the applier's steps, such as locking, reading and writing rows, as statements on a model database.
 
 use std::sync::Arc;
 

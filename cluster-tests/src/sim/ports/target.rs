@@ -1,4 +1,5 @@
-//! A model database as the target of a direction: its marks, and the sessions of the shards.
+//! Implements a direction's target port on a model database. It recovers from the marks and opens the shards'
+//! sessions.
 
 mod holding;
 

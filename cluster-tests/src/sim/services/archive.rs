@@ -1,4 +1,5 @@
-//! Runs the product's archiver for each instance of a node's site, and keeps its duty up to date.
+//! Runs the product's archiver for each instance of a simulated node's site, and tells it whether to write
+//! the archive or to mirror it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

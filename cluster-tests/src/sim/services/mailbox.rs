@@ -1,4 +1,5 @@
-//! Requests between nodes. They are answered in the process of the node that is asked, so they fail with that node.
+//! Carries requests between simulated nodes. A request is handled in the process of the node that receives
+//! it, so it fails if that node does.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! A model of a message broker. It stands next to its instance, so the same partitions cut it off.
+//! A model of a message broker that receives a feed. It is located next to its instance, so the same network
+//! partitions cut it off.
 
 use std::sync::Arc;
 

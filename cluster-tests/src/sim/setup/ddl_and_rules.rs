@@ -1,4 +1,4 @@
-//! What a seed draws for the scenes with DDL and with a conflict rule.
+//! Derives the extra parameters of the scenes `ddl` and `rules` from the seed.
 
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;

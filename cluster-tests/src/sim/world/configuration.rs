@@ -1,6 +1,6 @@
-//! Channels that begin and end while others lag, in the ways that the guide describes: a site joins the others by one
-//! channel and over a dump, and one leaves when its neighbour has all that was written there. Each site goes over to the
-//! new configuration when it comes to it.
+//! Simulates configuration changes while directions lag, following the manual's procedures. A site joins
+//! through one channel after loading a dump, and leaves once its neighbour has all its writes. Each site
+//! switches to the new configuration at its own time.
 
 use rand::Rng;
 

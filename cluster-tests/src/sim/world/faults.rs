@@ -1,4 +1,4 @@
-//! What fails, and for how long.
+//! Schedules the faults of a simulation run: which node, server, link or clock fails, when, and for how long.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! What happened in a run, line by line; its digest is the same for each run of a seed.
+//! The journal of a simulation run. It keeps the last lines for a failure message, and a digest that shows
+//! whether a seed is reproducible.
 
 use std::collections::VecDeque;
 

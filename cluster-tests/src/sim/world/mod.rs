@@ -1,4 +1,5 @@
-//! A run: first load and faults with every oracle looking on, then quiet, in which the sites have to become equal.
+//! The main loop of a simulation run. First, applications write and faults occur while the oracles watch.
+//! Then the faults stop, and the sites must become equal.
 
 mod configuration;
 mod ddl;
@@ -65,7 +66,7 @@ pub struct RunSummary {
 #[derive(Debug, Clone, Copy)]
 enum RunEnd {
     Equal,
-    /// Something stands still until a person comes, as it has to.
+    /// Replication has rightly stopped and waits for an operator.
     Stopped,
     /// See [`Broken::AtLimit`].
     AtLimit,

@@ -1,5 +1,6 @@
-//! An operator does what the stops at a gap advise: `weft copy start` for each channel that says so, while applications
-//! write and things fail. The comparison of tables is left out, so only what is written afterwards has to be equal.
+//! Simulates an operator who resynchronizes after a gap, by running `weft copy start` for each channel that
+//! asks for it while writes and faults continue. The comparison of tables is not simulated, so only later
+//! writes must end up equal.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +32,7 @@ pub(super) struct Operator {
     bridges: BTreeMap<String, Bridge>,
 }
 
-/// What a copy does first where its direction stands at a gap.
+/// The first step of a copy, which moves a channel's directions past a gap.
 struct Bridge {
     /// Those of the channel, as (source, target).
     directions: Vec<(InstancePlace, InstancePlace)>,
@@ -43,7 +44,7 @@ struct Bridge {
 }
 
 impl World {
-    /// All is at rest, and something stands at a gap.
+    /// Resynchronizes the sites. Call it once they are idle and something has stopped at a gap.
     pub(super) fn begin_anew(&mut self, faults: &mut Faults) -> Result<(), Failure> {
         self.journal.note("an operator comes");
         faults.spare_history();
@@ -102,7 +103,7 @@ impl World {
         ordered.or_else(|| self.needs_a_person().then(|| "no channel tells of its gap".to_owned()))
     }
 
-    /// Now and then the node dies that has just begun anew.
+    /// Sometimes kills a node that has just restarted capture after a gap.
     pub(super) fn strike_at_gap_ends(&mut self, faults: &mut Faults) {
         for one in self.sites.iter_mut().flat_map(|site| &mut site.instances) {
             let count = one.instance.server().gap_ends.len();

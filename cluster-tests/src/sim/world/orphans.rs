@@ -1,4 +1,5 @@
-//! Settles orphan records, as the program does behind its barriers. Here all sites do so at once, when they are at rest.
+//! Resolves the records of orphaned rows in the simulator. The program does this after its barriers, whereas
+//! here all sites do it at once when they are idle.
 
 use weft_core::cascade::{OrphanFate, OrphanState, ReferentialAction, settle};
 use weft_core::sink::step::Isolation;

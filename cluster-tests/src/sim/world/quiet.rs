@@ -1,4 +1,5 @@
-//! Whether the world has come to rest, and what must hold then.
+//! The second phase of a simulation run. It waits until all directions are idle, and then checks that the
+//! sites are equal and that every lost write is recorded.
 
 use weft_actors::ports::{EventBuffer, WatermarkStore};
 use weft_actors::report::status::{DirectionStatus, Phase};
@@ -12,16 +13,18 @@ use crate::sim::setup::Scene;
 use crate::sim::time::now_ms;
 use crate::sim::topology::InstancePlace;
 
-/// Once nothing fails any more, the sites may go for so long without getting on or being at rest.
+/// After the faults have stopped, the sites may be busy without progress for this long.
 const STALLED_MAX_MS: u64 = 60_000;
 /// In a mesh, the results of a cascade wait so long for a removal that a halted site never sends. A conflict rule waits
 /// as long for a change that it cannot find in the conflict log.
 const CAUSE_AWAITED_MS: u64 = 60_000;
-/// However they get on, they are at rest within so many ticks more.
+/// Even with progress, they must be idle within this many more ticks.
 const BACKLOG_TICKS: u64 = 60_000;
-/// And within so many times the way between two sites: with little credit a backlog takes it for every few changes.
+/// They also get this many network delays, because with a small window a backlog needs one for every few
+/// changes.
 const BACKLOG_WAYS: u64 = 2_000;
-/// They have to stay so for this long: some heartbeats, none of which may be answered by a mark.
+/// They must stay idle for this long. That covers several heartbeats, none of which may cause a mark to be
+/// written.
 const STEADY_MS: u64 = 3_000;
 
 impl World {

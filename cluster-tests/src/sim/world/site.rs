@@ -1,4 +1,5 @@
-//! A site: its machines, its instances with their applications, and the oracles that look at each.
+//! A simulated site: its machines, its instances with their applications, and the oracles that watch each
+//! instance.
 
 use rand::Rng;
 use rand::rngs::StdRng;
@@ -28,7 +29,7 @@ pub struct ModelSite {
     pub instances: Vec<WatchedInstance>,
 }
 
-/// Where a site stands toward the others.
+/// How far a site has got in joining or leaving the deployment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SiteStage {
     /// It has nothing of them yet.
@@ -81,7 +82,7 @@ pub struct WatchedInstance {
     pub stops: StopOracle,
     /// Horizon and entries of its ledger at the last look.
     pub ledger: (Micros, usize),
-    /// How often it had begun anew then.
+    /// How often capture had restarted after a gap, at the last check.
     pub gap_ends: usize,
     /// The epoch that its history was in; None: it had not begun.
     pub epoch: Option<u32>,

@@ -1,4 +1,5 @@
-//! What a fault does, and which ones do not come together.
+//! Applies a scheduled fault to the simulated nodes, servers, links and clocks. It skips the combinations
+//! that the product is known not to survive, each with its reason.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Shows the oracles what happened.
+//! Passes what has happened in a simulation run to the oracles: new frames, the serving nodes, and new binlog
+//! entries.
 
 use weft_core::ledger::LedgerView;
 

@@ -1,4 +1,4 @@
-//! An application: random transactions, statement by statement.
+//! A simulated application, which runs random transactions one statement at a time.
 
 use rand::Rng;
 use rand::rngs::StdRng;

@@ -1,4 +1,4 @@
-//! Servers whose binlog does not have what it should.
+//! Tests the advice for stops that are caused by a filtered, damaged or wrongly named binlog.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -28,7 +28,8 @@ async fn restart(server: &mut Server, argument: &str) {
     server.restart_with(options).await;
 }
 
-/// Nodes looked at filters only when they started themselves: rows were lost, and the direction was running.
+/// Regression test: nodes checked the filters only at their own start, so rows were lost while the direction
+/// was shown as running.
 async fn a_server_that_comes_back_with_a_binlog_filter_stops_its_directions_until_that_is_gone(
     flavour: Flavour,
 ) {

@@ -1,4 +1,5 @@
-//! Tables that do not fit, and sessions that log no rows: what each reason says, and what is typed then.
+//! The cases for the advice test: tables that do not match and sessions that log no rows. Each lists the
+//! expected stops and what the operator then runs.
 
 use cluster_tests::servers::Flavour;
 use weft_core::stop::StopCode;

@@ -1,4 +1,4 @@
-//! Files that nodes were first started with, so that no dry run has refused them.
+//! Tests the advice for mistakes in a node's first configuration file, which no dry run has checked.
 
 use cluster_tests::nodes::Deployment;
 use weft_core::stop::StopCode;

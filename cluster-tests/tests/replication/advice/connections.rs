@@ -1,4 +1,4 @@
-//! A server or another node answers, and turns the caller away.
+//! Tests the advice for stops in which a server or another node refuses the connection.
 
 use std::net::Ipv4Addr;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! Tables and servers that a copy cannot read as they are.
+//! Tests the advice for tables and servers that a copy cannot read until they are changed.
 
 use cluster_tests::servers::{Flavour, has_mysql};
 

@@ -1,4 +1,4 @@
-//! What a node holds, or its release, keeps changes from arriving.
+//! Tests the advice for stops that are caused by a node's stored data, or by the release that wrote it.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -16,7 +16,7 @@ use crate::refill::{purge, wait_captured};
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20))";
 const ROWS: &str = "SELECT * FROM shop.t ORDER BY id";
 
-/// It was sent again and again, and the reason asked to open the way to the node.
+/// Regression test: the frame was resent for ever, and the message blamed the network.
 #[tokio::test]
 async fn a_frame_that_is_damaged_under_a_node_is_read_from_the_source_again() {
     let mut pair = Pair::start(TABLE, ONE_WAY).await;

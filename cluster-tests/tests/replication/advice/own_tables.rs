@@ -1,4 +1,5 @@
-//! Weft's own tables are altered or damaged, or their rows are not logged whole.
+//! Tests the advice for Weft's own tables when they are altered or damaged, or when their rows are not logged
+//! in full.
 
 use std::time::Duration;
 

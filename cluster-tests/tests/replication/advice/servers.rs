@@ -1,4 +1,5 @@
-//! Servers whose settings or accounts are not as Weft needs them, and what else is no matter of one table.
+//! Tests the advice for wrong server settings and accounts, and for other stops that do not concern a single
+//! table.
 
 use cluster_tests::nodes::{PATIENCE, has_small_disks, run_program};
 use cluster_tests::servers::{Flavour, Server, ServerOptions, has_mysql};

@@ -1,4 +1,4 @@
-//! One table holds up others, or is held itself.
+//! Tests the advice for a table that is held, or that blocks the other tables of its direction.
 
 use cluster_tests::nodes::PATIENCE;
 use cluster_tests::wait::wait_until;
@@ -75,7 +75,8 @@ async fn what_is_advised_of_a_statement_that_the_target_refuses_has_it_run() {
     wait_alike(deployment, &[sh, bj]).await;
 }
 
-/// Without `ddl` only the fuse holds tables, and a statement behind it stops no other.
+/// Without `ddl`, only the mass-delete guard holds tables. A later statement on such a table stops no other
+/// table.
 #[tokio::test]
 async fn a_statement_about_a_table_that_the_fuse_holds_is_run_by_hand_and_skipped() {
     let channel = format!("{BOTH_WAYS}fuse = {{ share = '20%', rows = 100 }}\n");

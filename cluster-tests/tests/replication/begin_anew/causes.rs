@@ -1,4 +1,5 @@
-//! Each way to lose changes ends in the same advice. Here it is typed behind every one of them.
+//! Tests that every way of losing changes leads to the same advice, and that resynchronizing as advised works
+//! after each.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -100,7 +101,8 @@ async fn a_binlog_is_purged_and_the_node_has_lost_its_disk(flavour: Flavour) {
     begin_anew(pair, "bj.main", "1,2,3").await;
 }
 
-/// The sites begin anew, and then these parts of sh's data directory are as they were before the gap.
+/// Resynchronizes the sites, and then restores these parts of sh's data directory to their state before the
+/// gap.
 async fn set_back_before_a_gap(parts: &[&str]) -> Pair {
     let mut pair = running(Flavour::MariaDb).await;
     let (data, snapshot) =

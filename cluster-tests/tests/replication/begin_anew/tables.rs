@@ -1,4 +1,5 @@
-//! What a gap leaves in the way: rows that the target should not have any more, tables that were altered or held.
+//! Tests resynchronization when a gap has left obstacles: stale rows at the target, or tables that were
+//! created, altered or held.
 
 use cluster_tests::nodes::{AnyGap, wait_equal};
 use cluster_tests::on_both_flavours;

@@ -1,4 +1,4 @@
-//! An archive that does not grow or serve says what to do about it, and that is done.
+//! Tests the advice that a binlog archive gives when it cannot grow or serve clients.
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};

@@ -1,4 +1,5 @@
-//! Tools and libraries read the same from Weft as from the database, and go on at another node from the place they kept.
+//! Tests that binlog tools and libraries read the same from Weft as from the database, and can resume at
+//! another node from their saved position.
 
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
-//! The database is the oracle: whatever a client says, Weft answers and sends what the database does.
+//! Sends the handshakes of many binlog clients to both Weft and the database, and requires the same replies
+//! and events.
 
 use cluster_tests::servers::{Flavour, Server};
 use cluster_tests::{on_both_flavours, on_mariadb11};

@@ -1,4 +1,5 @@
-//! Real replicas go on over the deaths of nodes and of primaries, also by file and position.
+//! Tests that native replicas of Weft's binlog server survive the loss of nodes and primaries, by GTID and by
+//! file and position.
 
 use cluster_tests::nodes::{AnyGap, ExpectedCode, PATIENCE};
 use cluster_tests::servers::{Flavour, Server};

@@ -1,4 +1,4 @@
-//! The archive's files are the server's, byte for byte.
+//! Tests that archived binlog files equal the server's byte for byte, and that the oldest are deleted.
 
 use cluster_tests::nodes::{PATIENCE, run_program};
 use cluster_tests::servers::{Flavour, Server};

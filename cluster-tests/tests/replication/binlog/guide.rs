@@ -1,4 +1,5 @@
-//! The commands of the guide, as they are typed.
+//! Runs the manual's commands for the binlog server and for point-in-time recovery, exactly as they are
+//! written.
 
 use std::io::Write;
 use std::process::{Command, Stdio};

@@ -1,4 +1,5 @@
-//! The archive serves Weft itself: what the database has purged, or had before a switch.
+//! Tests that Weft itself reads from the archive what the database has purged, or what a former primary had
+//! logged.
 
 use cluster_tests::nodes::{Deployment, PATIENCE, wait_equal};
 use cluster_tests::on_both_flavours;

@@ -1,4 +1,4 @@
-//! Replicas and tools attach to Weft as to a database.
+//! Tests of the binlog archive and the binlog server, to which replicas and tools connect as to a database.
 
 mod advice;
 mod clients;

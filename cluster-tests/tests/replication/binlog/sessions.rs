@@ -1,4 +1,5 @@
-//! A client has the rights of its own account, and whatever it does wrong ends as at a database.
+//! Tests client sessions of the binlog server: privileges, TLS, and the same errors for misbehaving clients
+//! as a database gives.
 
 use std::io::Write;
 

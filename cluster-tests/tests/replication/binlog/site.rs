@@ -1,4 +1,5 @@
-//! One site that keeps its instance's binlog, and what these tests do with it.
+//! Shared setup of the binlog server tests: one site that archives its instance's binlog, and helpers for
+//! replicas.
 
 use std::io;
 use std::net::{Shutdown, TcpListener, TcpStream};

@@ -1,4 +1,4 @@
-//! What clients and operators see when the archive moves to another node, or to another primary.
+//! Tests what clients and operators see when the archive moves to another node, or to another primary.
 
 use cluster_tests::nodes::{PATIENCE, has_small_disks};
 use cluster_tests::on_both_flavours;

@@ -1,5 +1,5 @@
-//! A primary that was restored from a backup has transactions that no binlog shows. The database is the oracle: whoever it
-//! serves gets the same transactions from Weft, and whoever it refuses gets none that it would not give.
+//! Tests the binlog server with a primary that was restored from a backup, and so has transactions that are
+//! in no binlog. A client must get the same transactions from Weft as from the database, and never more.
 
 use cluster_tests::servers::{Flavour, Server};
 use cluster_tests::{on_both_flavours, on_mariadb11};

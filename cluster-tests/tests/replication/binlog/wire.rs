@@ -1,4 +1,5 @@
-//! A client that sends what a test says, byte for byte, as `root` without a password.
+//! A minimal MySQL protocol client that sends exactly the bytes that a test specifies, as `root` without a
+//! password.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

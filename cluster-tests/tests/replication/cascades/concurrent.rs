@@ -1,7 +1,7 @@
-//! Two sites change the rows of one family while neither hears of the other.
+//! Tests concurrent changes at two sites to a parent row and its descendants.
 //!
-//! Every case runs eight times, on rows of its own: with either site in either role, in either order, and on rows that have
-//! a version or none. All run at once, and a failure lists every one that has ended wrongly.
+//! Every case runs eight times, on rows of its own: with either site in either role, in either order, and on
+//! rows with and without a version. All run at once, and a failure lists every one that ended wrongly.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! One delete that cascades into many rows.
+//! Tests one delete that cascades into very many rows. It must trigger the mass-delete guard and survive a
+//! killed node.
 
 use cluster_tests::nodes::PATIENCE;
 use cluster_tests::servers::Flavour;

@@ -1,4 +1,5 @@
-//! Sites with two-way channels over tables that foreign keys link, and what must hold of them once they are at rest.
+//! Shared setup of the two-way cascade tests: sites whose tables are linked by foreign keys, and the checks
+//! that apply once they are idle.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -69,7 +70,7 @@ pub struct LinkedRow {
 pub type RowName = (String, i64);
 
 pub struct LinkedSites {
-    /// Before the servers, so that the nodes go first.
+    /// This field comes first, so that the nodes are dropped before their servers.
     pub deployment: Deployment,
     pub servers: Vec<Server>,
     /// The source and the target of each direction, as indexes of sites.

@@ -1,4 +1,4 @@
-//! A one-way target carries out the cascades that its source does not log.
+//! Tests that the target of a one-way channel performs the cascades that its source does not log.
 
 use cluster_tests::nodes::{Deployment, PATIENCE};
 use cluster_tests::on_both_flavours;

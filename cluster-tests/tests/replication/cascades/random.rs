@@ -1,4 +1,5 @@
-//! Random writes to linked tables at all sites, while links are cut and nodes are killed.
+//! Tests random writes to tables with foreign keys at all sites, while links are cut and nodes are killed. No
+//! orphan may stay unreported.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! `weft check` names the tables of every schema that cannot be replicated, and no others.
+//! Tests that `weft check` reports exactly the foreign keys that Weft cannot replicate.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;

@@ -1,4 +1,5 @@
-//! Tables arrive with the definitions that they have, whatever their users have put into them.
+//! Tests that a copy preserves table definitions exactly, including hostile names, comments, labels and
+//! defaults.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};

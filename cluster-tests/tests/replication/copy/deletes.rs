@@ -1,4 +1,5 @@
-//! A copy says beforehand how many rows it will delete and where, and waits for approval if they are many.
+//! Tests that a copy previews how many rows it will delete and where, and waits for approval if they are
+//! many.
 
 use cluster_tests::nodes::wait_equal;
 use cluster_tests::on_both_flavours;

@@ -1,4 +1,4 @@
-//! A site that has nothing, or empty tables.
+//! Tests copies into a site that has no tables, or only empty ones.
 
 use std::time::{Duration, Instant};
 

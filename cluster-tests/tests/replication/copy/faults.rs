@@ -1,4 +1,4 @@
-//! Nodes and servers die under a copy, its tables change, and sessions are in its way.
+//! Tests copies during which nodes and servers die, tables are altered, or other sessions hold locks.
 
 use std::time::Duration;
 
@@ -196,7 +196,7 @@ async fn a_long_transaction_at_the_target_holds_up_the_copy_of_its_table_alone()
     }
 }
 
-/// As a script gives it behind `weft apply`, which has the nodes begin again too.
+/// A script may start a copy right after `weft apply`, while the nodes are still restarting their work.
 #[tokio::test]
 async fn an_order_waits_for_a_node_and_a_capture_that_are_just_beginning() {
     let mut pair = one_side(Flavour::MariaDb, ONE_WAY, 10).await;

@@ -1,4 +1,4 @@
-//! Both sites have rows, or write them while they are copied.
+//! Tests copies between sites that both have rows already, or that write rows during the copy.
 
 use cluster_tests::nodes::wait_equal;
 use cluster_tests::on_both_flavours;

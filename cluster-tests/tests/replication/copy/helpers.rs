@@ -1,4 +1,4 @@
-//! Helper tables of gh-ost and pt-online-schema-change are in no copy, comparison or repair.
+//! Tests that copies, comparisons and repairs ignore the helper tables of gh-ost and pt-online-schema-change.
 
 use cluster_tests::servers::Flavour;
 

@@ -1,16 +1,16 @@
-//! `start = "copy"` and `weft copy`, while applications write.
+//! Tests of `start = "copy"` and `weft copy` while applications write, and their shared helpers.
 //!
-//! | file | what |
+//! | Module | What it tests |
 //! |---|---|
-//! | `empty` | a site that has nothing |
-//! | `filled` | sites that both have rows |
-//! | `sites` | a third site |
-//! | `faults` | nodes and servers die, tables change, sessions are in the way |
-//! | `shapes` | odd keys, large rows, many tables |
-//! | `definitions` | hostile names, comments, defaults and labels; defaults that servers print inexactly |
-//! | `moved` | tables are renamed, swapped, emptied or dropped during their copy |
-//! | `deletes` | the preview of deleted rows, and the approval of many |
-//! | `helpers` | helper tables of gh-ost and pt-online-schema-change |
+//! | `empty` | A site that has nothing. |
+//! | `filled` | Sites that both have rows. |
+//! | `sites` | A third site. |
+//! | `faults` | Nodes and servers that die, tables that change, and sessions that hold locks. |
+//! | `shapes` | Unusual keys, large rows and many tables. |
+//! | `definitions` | Hostile names, comments, defaults and labels, and defaults that servers print inexactly. |
+//! | `moved` | Tables that are renamed, swapped, emptied or dropped during their copy. |
+//! | `deletes` | The preview of deleted rows, and the approval of many. |
+//! | `helpers` | Helper tables of gh-ost and pt-online-schema-change. |
 
 mod definitions;
 mod deletes;

@@ -1,4 +1,4 @@
-//! Tables are renamed, swapped, emptied or dropped at the source during their copy.
+//! Tests tables that are renamed, swapped, emptied or dropped at the source during their copy.
 
 use cluster_tests::nodes::wait_equal;
 use cluster_tests::on_both_flavours;

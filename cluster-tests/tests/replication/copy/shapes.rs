@@ -1,4 +1,5 @@
-//! Odd keys, large rows, many tables. Every type is copied where `types` has its tables.
+//! Tests copies with unusual keys, large rows and many tables. The module `types` tests the copy of every
+//! column type.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;

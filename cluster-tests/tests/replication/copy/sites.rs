@@ -1,4 +1,5 @@
-//! A third site.
+//! Tests adding a third site with a copy, and changing between a chain and a mesh while changes are in
+//! flight.
 
 use cluster_tests::nodes::{Deployment, wait_equal};
 use cluster_tests::on_both_flavours;
@@ -96,7 +97,7 @@ async fn a_row_that_was_deleted_before_a_third_site_got_its_dump_does_not_come_b
         deployment.wait_state(node, "sh-bj", from, ChannelState::Paused).await;
     }
     bj.execute("UPDATE shop.users SET v = 'bj' WHERE id < 3").await;
-    // Whole seconds decide.
+    // Versions have whole seconds, so the next write must be in a later second.
     tokio::time::sleep(std::time::Duration::from_millis(1_100)).await;
     sh.execute("DELETE FROM shop.users WHERE id = 1").await;
     let dump = deployment.directory.path().join("dump.sql");

@@ -1,4 +1,4 @@
-//! Two sites that alter one table at the same time.
+//! Tests two sites that alter the same table at the same time.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, has_mysql};

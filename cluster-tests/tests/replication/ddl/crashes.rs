@@ -1,4 +1,5 @@
-//! Nodes and databases that are killed around statements, partings and joins.
+//! Tests that each DDL statement runs once, although nodes and databases are killed while statements run and
+//! tables are held or released.
 
 use std::time::Duration;
 

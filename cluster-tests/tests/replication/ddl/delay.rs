@@ -1,4 +1,5 @@
-//! A copy that stays behind its source, so that a mistake can be kept from it.
+//! Tests delayed channels, whose target stays behind its source so that a mistake can be stopped before it
+//! arrives.
 
 use std::time::{Duration, SystemTime};
 

@@ -1,4 +1,5 @@
-//! A whole migration: what waits while one of its statements is held, and how all of it is approved at once.
+//! Tests whole schema migrations: which changes wait while one statement is held, and how `weft migrate`
+//! approves all statements at once.
 
 use std::io::Write;
 use std::process::{Child, Command, Stdio};

@@ -1,4 +1,5 @@
-//! Rows that enter a channel without row events are copied.
+//! Tests that Weft copies rows which enter a channel without row events, through a rename, a partition
+//! exchange or an imported tablespace.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;

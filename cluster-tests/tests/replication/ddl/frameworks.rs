@@ -1,4 +1,4 @@
-//! The migrations of Django and of Rails, run at one site while applications write at both. They are in `migrations/`.
+//! Runs real Django and Rails migrations from `migrations/` at one site, while applications write at both.
 
 use std::process::Command;
 

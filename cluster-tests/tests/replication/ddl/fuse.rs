@@ -1,4 +1,4 @@
-//! A table that would lose too many rows.
+//! Tests the mass-delete guard, which holds a table that would lose too many rows.
 
 use cluster_tests::nodes::{Deployment, PATIENCE};
 use cluster_tests::servers::{Server, ServerOptions};
@@ -35,7 +35,7 @@ async fn a_delete_of_all_rows_holds_its_table_alone_with_its_count_over_a_failov
     for server in [&sh, &bj] {
         server.execute(&format!("CREATE DATABASE shop; USE shop; {}", tables(ROWS))).await;
     }
-    // Statements stop it as ever: the fuse needs nothing of them.
+    // The guard works without DDL replication, so DDL still stops this channel.
     let channel = format!("{BOTH_WAYS}{FUSE}");
     let mut deployment = Deployment::clustered(&["sh", "bj"], 3, &[&sh, &bj], "", &channel);
     deployment.start_all().await;

@@ -1,4 +1,5 @@
-//! Statements that meet rows under way, other statements, and servers that refuse them.
+//! Tests difficult cases of DDL replication: statements that cross rows in flight or other statements, or
+//! that the target rejects.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;

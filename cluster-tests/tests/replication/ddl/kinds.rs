@@ -1,4 +1,5 @@
-//! Each kind of statement, one way and two ways, while applications write.
+//! Tests which kinds of DDL run by themselves and which are held, one way and two ways, while applications
+//! write.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;

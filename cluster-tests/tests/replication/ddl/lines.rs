@@ -1,4 +1,5 @@
-//! Side lines: which tables wait together, what the others notice, and that nothing is lost between the lines.
+//! Tests held-table queues: which tables wait together, how the other tables are affected, and that no change
+//! is lost between the queues.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! Statements that delete rows although they are no `DROP` or `TRUNCATE`.
+//! Tests statements that delete rows although they are neither `DROP` nor `TRUNCATE`.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;

@@ -1,4 +1,5 @@
-//! Tables that change at every site, and tables that wait while the others go on.
+//! Tests of DDL replication, of tables that are held while the others keep replicating, and of the continuous
+//! comparison.
 
 mod at_both;
 mod crashes;

@@ -1,4 +1,5 @@
-//! Views, triggers, stored routines and events, and tables that are created after a channel has started.
+//! Tests the replication of views, triggers, stored routines and events, and of tables that are created after
+//! a channel has started.
 
 use cluster_tests::nodes::{Deployment, PATIENCE};
 use cluster_tests::on_both_flavours;

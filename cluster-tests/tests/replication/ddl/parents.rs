@@ -1,4 +1,5 @@
-//! An `ALTER` that its source has accepted is not refused for a child whose parent the target lacks.
+//! Tests that an `ALTER TABLE` which succeeded at the source also runs at a target that lacks the parents of
+//! some rows.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, has_mysql};

@@ -1,4 +1,4 @@
-//! A statement runs at the target with the session settings that it had at the source.
+//! Tests that a DDL statement runs at the target with the session settings that it had at the source.
 
 use cluster_tests::servers::Flavour;
 use cluster_tests::{on_both_flavours, on_mariadb11};

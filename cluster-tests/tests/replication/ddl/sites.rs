@@ -1,4 +1,4 @@
-//! Statements among three sites and more.
+//! Tests DDL replication among three or more sites, in chains, meshes and rings.
 
 use cluster_tests::nodes::Deployment;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};

@@ -1,4 +1,4 @@
-//! Every command that a hold or a stop recommends has its effect, and every row that is left out is recorded.
+//! Tests that the commands which a hold or a stop recommends work, and that every skipped row is recorded.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;

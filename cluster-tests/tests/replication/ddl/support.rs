@@ -1,4 +1,5 @@
-//! Applications that go on writing, and what is looked at: definitions, rows, binlogs, and what is held.
+//! Shared helpers of the DDL tests: applications that keep writing, and checks of definitions, rows, binlogs
+//! and held tables.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

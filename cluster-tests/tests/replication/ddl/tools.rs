@@ -1,4 +1,5 @@
-//! pt-online-schema-change and gh-ost, at a site that takes writes from applications and from the other site.
+//! Tests pt-online-schema-change and gh-ost at a site that receives writes from applications and from the
+//! other site.
 
 use std::process::Command;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Statements that delete no rows run without an operator, while the other site keeps writing.
+//! Tests that statements which delete no rows run without an operator, while the other site keeps writing.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;

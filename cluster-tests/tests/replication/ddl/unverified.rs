@@ -1,4 +1,5 @@
-//! Where rows in flight make a statement end differently at each site, the status shows the table as unverified.
+//! Tests that a table is shown as unverified if rows in flight can make a statement's result differ between
+//! the sites.
 
 use cluster_tests::nodes::{Deployment, PATIENCE};
 use cluster_tests::wait::wait_until;

@@ -1,4 +1,4 @@
-//! Comparing that never ends.
+//! Tests the continuous comparison, which finds differing rows in the background.
 
 mod marks;
 

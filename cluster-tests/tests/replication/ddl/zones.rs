@@ -1,4 +1,5 @@
-//! The binlog has a statement's time zone only if a row made it use that; and the other sites have other rows.
+//! Tests DDL that depends on the time zone. The binlog records a statement's time zone only if a row needed
+//! it, but other sites may have other rows.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server};

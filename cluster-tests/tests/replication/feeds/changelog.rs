@@ -1,4 +1,5 @@
-//! While existing rows are copied, a feed is an exact changelog: each line finds the row that the lines before it left.
+//! Tests that a feed is an exact changelog even while it copies existing rows. Each change must start from
+//! the row that the earlier lines left.
 
 use std::collections::BTreeMap;
 

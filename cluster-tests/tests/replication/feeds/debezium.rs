@@ -1,4 +1,5 @@
-//! The same writes, through Weft and through Debezium; and Weft's messages through Kafka Connect.
+//! Compares Weft's feed with Debezium's output for the same writes, and checks that Kafka Connect accepts
+//! Weft's messages.
 
 use cluster_tests::debezium;
 use cluster_tests::nodes::PATIENCE;

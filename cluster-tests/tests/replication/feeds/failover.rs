@@ -1,4 +1,5 @@
-//! Readers that store the position with the data miss nothing and repeat nothing, whatever dies; or they are told.
+//! Tests feed readers while nodes and primaries die. A reader that stores its position with its data must
+//! miss and repeat nothing, or else get an error.
 
 use std::path::Path;
 use std::process::{Command, Stdio};

@@ -1,4 +1,4 @@
-//! The commands that the quick start and the demo give, as they are typed.
+//! Runs the feed commands of the quick start and of the demo, exactly as they are written.
 
 use std::process::Stdio;
 

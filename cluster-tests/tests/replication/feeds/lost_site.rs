@@ -1,4 +1,5 @@
-//! Readers continue at another site with the position that they have, and end with that site's tables.
+//! Tests that feed readers can resume at another site with their saved position, and end with that site's
+//! tables.
 
 use std::collections::BTreeMap;
 use std::process::Command;

@@ -1,4 +1,4 @@
-//! Masks and `where` filters keep hiding data after DDL, in feeds and in channels.
+//! Tests that masks and `where` filters keep hiding data after DDL, in feeds and in channels.
 
 use cluster_tests::nodes::{PATIENCE, run_program};
 use cluster_tests::on_both_flavours;

@@ -1,4 +1,5 @@
-//! The oracle of a feed: tables made of its lines, in which each change must find the row that the one before it left.
+//! A test oracle that rebuilds a table from a feed's lines, and checks that each change starts from the row
+//! that the previous one left.
 
 use std::collections::BTreeMap;
 

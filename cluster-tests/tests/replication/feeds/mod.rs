@@ -1,4 +1,4 @@
-//! Programs and queues get the changes: from real nodes, by the clients that users have.
+//! Tests of change feeds and their sinks, with real nodes and the clients that users would run.
 
 mod changelog;
 mod debezium;

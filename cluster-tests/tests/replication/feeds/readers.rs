@@ -1,4 +1,4 @@
-//! Who may read, and that no reader harms a node.
+//! Tests the access control of feeds, and that slow or numerous readers cannot harm a node.
 
 use std::process::Command;
 use std::thread::available_parallelism;

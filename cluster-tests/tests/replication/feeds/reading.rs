@@ -1,4 +1,4 @@
-//! What is in a feed, and what is not.
+//! Tests which changes a feed contains, and with which columns.
 
 use cluster_tests::nodes::run_program;
 use cluster_tests::on_both_flavours;
@@ -39,7 +39,8 @@ async fn each_row_has_the_columns_of_its_time(flavour: Flavour) {
     let tables = lines(&ask(&site.nodes, 0, &format!("orders/tables?at={at}")).await.1);
     assert_eq!(tables[0][0]["columns"][1]["name"], "v", "{tables:?}");
 
-    // The same by polling, a transaction at a time, of a node that has begun anew; and by the command.
+    // Polling one transaction at a time from a restarted node must give the same result, and so must the
+    // command.
     site.nodes.kill9(0);
     site.nodes.start_all().await;
     let (mut polled, mut after) = (Vec::new(), "oldest".to_owned());

@@ -1,4 +1,4 @@
-//! Each sink with its broker and the client that users have, while the node that sends is killed.
+//! Tests each kind of sink with its broker and a common client, while the sending node is killed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! One site whose instance is in no channel, and what these tests do with it.
+//! Shared setup of the feed tests: one site whose instance is in no channel, and helpers that read its feeds.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -16,7 +16,7 @@ pub const FEED: &str = "[feeds.orders]\nfrom = 'sh.main'\ntables = ['shop.*']\n"
 pub const PYTHON: &str = "/usr/bin/python3";
 
 pub struct Site {
-    /// Before the server, so that the nodes go first.
+    /// This field comes first, so that the nodes are dropped before their servers.
     pub nodes: Deployment,
     pub server: Server,
 }

@@ -1,4 +1,5 @@
-//! Each value is in a line as the guide says, and so exactly that the server finds its own again by it.
+//! Tests that a feed encodes every column type as the manual says, and precisely enough that the server finds
+//! the row again by that value.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;

@@ -1,4 +1,4 @@
-//! A program that is called with a feed's lines, and the commands for a feed that goes into a sink.
+//! Tests a webhook sink, and the commands that pause, resume, skip and rewind a feed.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Sites with the home map `users`. Buckets 0 and 1 start at sh, and buckets 2 and 3 at bj.
+//! Shared setup of the home map tests: sites with the map `users`. Buckets 0 and 1 start at sh, and buckets 2
+//! and 3 at bj.
 
 use cluster_tests::nodes::{Deployment, PATIENCE};
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
@@ -27,7 +28,7 @@ drain = "0s"
 "#;
 
 pub struct Sites {
-    /// Before the servers, so that the nodes go first.
+    /// This field comes first, so that the nodes are dropped before their servers.
     pub deployment: Deployment,
     pub servers: Vec<Server>,
 }

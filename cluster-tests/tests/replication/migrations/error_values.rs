@@ -1,4 +1,5 @@
-//! Rows with an ENUM's error value, which sessions that are not strict leave behind, while the tables differ.
+//! Tests rows with an ENUM's error value, which non-strict sessions can write, while the sites' tables
+//! differ.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;

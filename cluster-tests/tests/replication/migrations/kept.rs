@@ -1,4 +1,5 @@
-//! A site has values in a column that the other one lacks, which goes on writing those rows.
+//! Tests compensating writes. One site has values in a column that the other site lacks, while the other site
+//! keeps writing those rows.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;

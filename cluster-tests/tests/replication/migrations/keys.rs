@@ -1,4 +1,4 @@
-//! Keys that differ between the sites for a while.
+//! Tests primary and unique keys that differ between the sites during a migration.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;

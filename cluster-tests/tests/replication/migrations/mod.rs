@@ -1,4 +1,5 @@
-//! Migrations that one site runs while the other goes on writing.
+//! Tests of schema changes that one site runs while the other keeps writing, so that their tables differ for
+//! a while.
 
 mod error_values;
 mod kept;

@@ -1,4 +1,5 @@
-//! The source changes the keys of rows that have values in columns which only the target has.
+//! Tests that a row keeps its values in columns that only the target has, when the source changes the row's
+//! key.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;

@@ -1,4 +1,5 @@
-//! Names that go to other columns. Rows went by them, into whichever column had the name.
+//! Tests migrations that give a column's name to another column. Values must follow their column, and not its
+//! name.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;

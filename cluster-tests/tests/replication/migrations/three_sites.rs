@@ -1,4 +1,4 @@
-//! Values that three sites keep, and write again, while their tables differ.
+//! Tests compensating writes among three sites whose tables differ.
 
 use cluster_tests::nodes::Deployment;
 use cluster_tests::on_both_flavours;
@@ -61,7 +61,7 @@ async fn a_row_that_the_middle_carries_in_its_old_types_reaches_a_far_end_that_h
     let alter = "ALTER TABLE shop.t MODIFY price DECIMAL(9,2), MODIFY zip INTEGER, MODIFY code CHAR(9), \
                  MODIFY size INT, MODIFY day DATE, DROP old";
     gz.execute(alter).await;
-    // Behind a row of the new types the far end is told of the old ones anew.
+    // After a row with the new types, the far end must be sent the old ones again.
     bj.execute(&format!("{alter}; INSERT INTO shop.t (id) VALUES (2)")).await;
     // The update changes nothing at the middle, so it leaves no event there.
     sh.execute("UPDATE shop.t SET old = 1; INSERT INTO shop.t (id) VALUES (3)").await;
@@ -121,7 +121,7 @@ async fn the_ends_of_a_chain_do_not_answer_each_other_for_ever() {
     assert_no_conflicts(&nobody_answers_for_ever(&chain()).await).await;
 }
 
-/// An answer that overtakes what it answers may be on record here.
+/// A compensating write that overtakes its cause may be recorded as a conflict here.
 #[tokio::test]
 async fn the_sites_of_a_mesh_do_not_answer_each_other_for_ever() {
     nobody_answers_for_ever(&mesh()).await;
@@ -132,7 +132,8 @@ async fn the_sites_of_a_mesh_that_merges_do_not_answer_each_other_for_ever() {
     nobody_answers_for_ever(&mesh().replace("tables =", "conflict = 'merge'\ntables =")).await;
 }
 
-/// A limit: the deciding site cannot tell what the answer's change did, and has to beat the answer with the row that it has.
+/// This is a known limit. The deciding site cannot tell what the original change did, so it must override the
+/// compensating write with its own row.
 #[tokio::test]
 async fn an_answer_that_comes_to_the_deciding_site_first_sets_its_row_back_until_the_change_is_there() {
     let create =

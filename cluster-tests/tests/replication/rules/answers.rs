@@ -1,4 +1,5 @@
-//! A rule while a column is dropped site by site. gz has it last, and so writes the others' rows again; sh decides, and ranks last.
+//! Tests conflict rules together with compensating writes, while a column is dropped site by site. gz drops
+//! it last, and so makes the compensating writes. sh decides conflicts, and has the lowest priority.
 
 use cluster_tests::nodes::{Deployment, wait_equal};
 use cluster_tests::servers::Server;
@@ -42,7 +43,8 @@ impl Migration {
         }
     }
 
-    /// gz writes the row, and bj later without having seen that. gz has bj's row then, and has answered it.
+    /// gz writes the row, and bj writes it later without having seen that. gz then has bj's row, and has made
+    /// a compensating write for it.
     async fn gz_and_bj_write_apart(&self) {
         let [_, bj, gz] = &self.servers;
         self.tell("pause", "gz", "sh").await;
@@ -60,7 +62,8 @@ impl Migration {
     }
 }
 
-/// The answer has a version of gz's, so that bj's next write seemed to have seen all that gz wrote before.
+/// The compensating write has a version of gz, so bj's next write seemed to have seen all of gz's earlier
+/// writes.
 #[tokio::test]
 async fn a_write_upon_an_answer_has_not_seen_what_the_answering_site_wrote() {
     let migration = Migration::begin().await;
@@ -76,7 +79,8 @@ async fn a_write_upon_an_answer_has_not_seen_what_the_answering_site_wrote() {
     migration.ends_with("gz").await;
 }
 
-/// gz's write and its answer come to sh together, and ahead of bj's change. They were taken for two writes of one site.
+/// gz's write and its compensating write reach sh together, before bj's change. They were mistaken for two
+/// writes of one site.
 #[tokio::test]
 async fn a_write_that_its_own_sites_answer_replaces_is_in_conflict_with_the_answered_change() {
     let migration = Migration::begin().await;
@@ -119,8 +123,9 @@ async fn the_last_write_of_a_second_stays_without_heartbeats_too() {
     write_twice_in_a_second("heartbeat = \"off\"").await;
 }
 
-/// Here bj has a column more, and gz two. gz's answer to bj's answer beat the next write of the same second, at all sites.
-/// These are the first writes after the `ALTER`s, so no answer has told sh that the tables differ.
+/// Here bj has one extra column, and gz has two. gz's compensating write for that of bj used to beat the next
+/// write of the same second, at all sites. These are the first writes after the `ALTER`s, so sh does not know
+/// yet that the tables differ.
 async fn write_twice_in_a_second(instance: &str) -> Migration {
     let (servers, deployment) = start_by(instance, "conflict = \"last-write-wins\"").await;
     let migration = Migration { deployment, servers };
@@ -145,7 +150,7 @@ async fn write_twice_in_a_second(instance: &str) -> Migration {
     for (from, to) in [("gz", "sh"), ("sh", "gz")] {
         migration.tell("resume", from, to).await;
     }
-    // gz has its own answer by now, and takes the last write only if that is newer.
+    // gz has its own compensating write by now, and accepts the last write only if that is newer.
     for server in [gz, bj, sh] {
         wait_rows(server, ROW, &["paid"]).await;
     }

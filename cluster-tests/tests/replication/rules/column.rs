@@ -1,4 +1,4 @@
-//! `column` and `site-priority` at two sites.
+//! Tests the conflict rules `column` and `site-priority` with two sites.
 
 use cluster_tests::nodes::{PATIENCE, tail};
 use cluster_tests::on_both_flavours;

@@ -1,4 +1,5 @@
-//! Rows of a table with a FULLTEXT index that are written, taken back to a savepoint, and written again.
+//! Tests tables with a FULLTEXT index when the applier writes rows, rolls back to a savepoint, and writes
+//! them again.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;

@@ -1,4 +1,5 @@
-//! Every short history that a row can have at two sites, of which one has altered its table and the other has not.
+//! Tests every short sequence of changes that a row can have at two sites, of which only one has altered the
+//! table.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! Conflicts of rows that are large beside `max_allowed_packet`. In the conflict log they are larger still.
+//! Tests conflicts between rows whose size is near `max_allowed_packet`. Their records in the conflict log
+//! are larger still.
 
 use std::time::Duration;
 
@@ -77,7 +78,8 @@ async fn rows_that_a_packet_holds_one_by_one_stop_nothing(flavour: Flavour) {
     wait_rows(&pair.bj, LENGTHS, &["1|5000000|NULL|NULL"]).await;
 }
 
-/// The referee kept a session from before the advice, in which it read only the beginning of each value.
+/// Regression test: the resolver kept a session with the old packet size, in which it read only the start of
+/// each value.
 async fn a_program_is_asked_with_the_whole_row_once_packets_hold_it(flavour: Flavour) {
     let hook = Hook::start(|_, _| Reply::With(200, r#"{"winner": "local"}"#.into())).await;
     let rule =
@@ -86,7 +88,7 @@ async fn a_program_is_asked_with_the_whole_row_once_packets_hold_it(flavour: Fla
     pair.apart(&[(20, "UPDATE t SET v = 1, a = REPEAT('x', 2200000)")], &[(10, "UPDATE t SET v = 2")]).await;
     start_to_stop(&mut pair);
     pair.deployment.wait_state(SH, "orders", "bj.main", ChannelState::Stopped).await;
-    // Nothing shows that the referee has looked for conflicts, and so has a session.
+    // Nothing shows when the resolver has looked for conflicts and so has opened its session.
     tokio::time::sleep(Duration::from_secs(1)).await;
     follow_advice(&pair, SH).await;
     hook.wait_asked(1).await;

@@ -1,4 +1,4 @@
-//! `conflict = "merge"` on real servers: what they compute, check and print.
+//! Tests `conflict = "merge"` on real servers, with their generated columns, constraints and types.
 
 use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
 use cluster_tests::on_both_flavours;

@@ -1,4 +1,4 @@
-//! Three sites, each joined with both others; one of them decides for all.
+//! Tests conflict rules in a mesh of three sites, of which one decides for all.
 
 use cluster_tests::nodes::{Deployment, PATIENCE, wait_equal};
 use cluster_tests::servers::{Server, ServerOptions};

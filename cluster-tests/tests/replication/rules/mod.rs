@@ -1,5 +1,5 @@
-//! Rules that decide conflicts beyond the last write: real servers, real nodes, and a real little web
-//! server for the webhook.
+//! Tests of the conflict rules other than last-write-wins, and of restoring a losing row. They use real
+//! servers and nodes, and a small web server for the webhook.
 
 mod answers;
 mod column;

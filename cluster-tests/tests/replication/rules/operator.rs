@@ -1,4 +1,4 @@
-//! An operator wants the row that lost, where last-write-wins is the only rule.
+//! Tests that an operator can restore the row that lost a conflict under last-write-wins.
 
 use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
 use cluster_tests::on_both_flavours;

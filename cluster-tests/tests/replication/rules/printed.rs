@@ -1,4 +1,5 @@
-//! Values of all types in a conflict: what a rule is shown of the incoming row, which no server has printed, and what it writes again.
+//! Tests values of every type in a conflict: the text that a rule sees for the incoming row, and the value
+//! that it writes back.
 
 use cluster_tests::nodes::Deployment;
 use cluster_tests::on_both_flavours;

@@ -1,4 +1,5 @@
-//! A row that lost is judged or written again, and its table has other types than it had.
+//! Tests conflicts in which the losing row is compared or restored while the table has other column types
+//! than the row had.
 
 use cluster_tests::nodes::wait_equal;
 use cluster_tests::on_both_flavours;

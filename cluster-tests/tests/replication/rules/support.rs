@@ -1,4 +1,5 @@
-//! What these tests share.
+//! Shared setup of the conflict rule tests: two sites that can be made to write conflicting rows, and a
+//! scriptable webhook.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -16,7 +17,7 @@ pub const BJ: usize = 1;
 
 /// Two sites that share the schema `shop`; sh decides.
 pub struct Pair {
-    /// Before the servers, so that the nodes go first.
+    /// This field comes first, so that the nodes are dropped before their servers.
     pub deployment: Deployment,
     pub sh: Server,
     pub bj: Server,

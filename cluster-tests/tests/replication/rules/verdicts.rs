@@ -1,4 +1,4 @@
-//! Verdicts on rows that have a past: an earlier verdict, or further writes since the conflict.
+//! Tests conflict rules on rows that an earlier ruling wrote, or that were changed again after the conflict.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;

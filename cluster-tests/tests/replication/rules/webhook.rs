@@ -1,4 +1,4 @@
-//! `webhook`: a program that answers, late, wrongly, or not at all.
+//! Tests the conflict rule `webhook` with a service that replies correctly, late, wrongly or not at all.
 
 use std::fs;
 

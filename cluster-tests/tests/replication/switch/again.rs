@@ -1,4 +1,5 @@
-//! One machine had the primary and its node. All that the other site has got is read again at the replica, under other SCNs.
+//! Tests the loss of a machine that ran both the primary and its node. Changes that the other site already
+//! has are captured again from the replica with new SCNs, and must not be applied twice.
 
 use cluster_tests::nodes::{PATIENCE, wait_equal};
 use cluster_tests::on_both_flavours;
@@ -50,7 +51,8 @@ impl Sites {
         wait_rows(&self.bj, "SELECT COUNT(*) FROM shop.stock WHERE id = 2", &["1"]).await;
     }
 
-    /// Once each time that the direction begins, which it does anew where the link cuts a large transaction off.
+    /// The message appears once for each start of the direction, which restarts if the link cuts off a large
+    /// transaction.
     fn assert_told_of_repeats(&self) {
         let log = self.deployment.log(BJ);
         let told = |life: &str| life.matches("a promoted server sends transactions again").count();
@@ -139,7 +141,7 @@ async fn the_last_change_by_rows_is_known_to_a_node_that_was_restarted(flavour: 
         if now.watermark.as_ref() >= Some(&captured) { Ok(()) } else { Err(format!("{now:?}")) }
     })
     .await;
-    // No heartbeat behind it reaches the next life of the direction.
+    // No later heartbeat reaches the direction's next incarnation.
     sites.deployment.kill9(SH);
     assert_eq!(sites.deployment.terminate(BJ), Some(0));
     sites.deployment.start(BJ);

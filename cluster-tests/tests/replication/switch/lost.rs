@@ -1,4 +1,5 @@
-//! Failovers that lose or repeat commits in ways that the source's node cannot see in the promoted server's GTIDs.
+//! Tests failovers that lose or repeat commits in ways that the source's node cannot see in the promoted
+//! server's GTIDs.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! An application reads its own writes at the other site, while the primary changes.
+//! Tests that an application which waits can read its own writes at the other site, even while the primary
+//! changes.
 
 use cluster_tests::nodes::run_program;
 use cluster_tests::on_both_flavours;

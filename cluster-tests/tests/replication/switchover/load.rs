@@ -1,4 +1,4 @@
-//! Switchovers back and forth while applications write wherever they are allowed to.
+//! Tests repeated switchovers while applications write to whichever site accepts writes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

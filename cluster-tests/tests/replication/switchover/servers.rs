@@ -1,4 +1,4 @@
-//! What becomes of a fence when its server is restarted or replaced.
+//! Tests that a site stays fenced when its server is restarted or replaced.
 
 use cluster_tests::nodes::{Deployment, PATIENCE};
 use cluster_tests::on_both_flavours;

@@ -1,4 +1,4 @@
-//! An account that has the rights which the released build asks for, and no other.
+//! Tests that this build works with only the privileges that the released build required.
 
 use cluster_tests::nodes::{first_release, program};
 use cluster_tests::on_both_flavours;

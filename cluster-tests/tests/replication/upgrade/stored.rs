@@ -1,4 +1,4 @@
-//! What the released build stored opens in this one: data directories with history that was not delivered yet, and
+//! Tests that this build reads what released builds stored: data directories with undelivered changes, and
 //! the schema `weft`.
 
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! `weft check` against real servers: what it finds, and that what it says fixes it.
+//! Tests `weft check` on real servers: its findings, and that the fixes which it prints work.
 
 mod mysql;
 

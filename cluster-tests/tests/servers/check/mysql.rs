@@ -1,4 +1,4 @@
-//! The same on MySQL, where it has other words.
+//! Tests `weft check` on MySQL, whose settings and privileges differ from MariaDB's.
 
 use cluster_tests::servers::{Flavour, ServerOptions, has_mysql};
 use weft::check::{Finding, Level};

@@ -1,4 +1,4 @@
-//! Conditions of transforms: what is decided over decoded rows is what the server itself decides.
+//! Tests that the `where` condition of a transform selects the same decoded rows as the server does.
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;

@@ -1,4 +1,4 @@
-//! What the decoder reads from a real server's binlog is what the server itself holds.
+//! Tests that the binlog decoder reads the same values from a real server's binlog as the server has stored.
 
 mod conditions;
 mod mysql;

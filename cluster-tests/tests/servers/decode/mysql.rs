@@ -1,4 +1,5 @@
-//! MySQL's own parts of the stream, read from a live server's binlog.
+//! Tests the decoding of MySQL-specific binlog events from a real server, such as tagged GTIDs, compressed
+//! transactions and binary JSON.
 
 use cluster_tests::servers::{Flavour, Server, ServerOptions, has_mysql};
 use weft_core::binlog::assembler::{Assembled, RawTransaction};

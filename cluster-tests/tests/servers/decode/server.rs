@@ -1,4 +1,4 @@
-//! A server to read the binlog of.
+//! A MariaDB server for the decoder tests, with helpers that read its binlog files.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

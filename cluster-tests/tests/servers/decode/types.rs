@@ -1,4 +1,4 @@
-//! A table with a column of every type, and rows at the edges of what they hold.
+//! Test data for the decoder: a table with a column of every type, and rows with boundary values.
 
 /// The columns; the last is generated.
 pub(crate) const EVERY_TYPE: &str = "

@@ -1,4 +1,4 @@
-//! The transaction in which a rule is given a row and its conflicts.
+//! Tests the transaction in which the conflict resolver reads a row together with its pending conflicts.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! A session at one node of a Galera cluster, while applications write through another.
+//! Tests the applier's session at one node of a Galera cluster, while applications write through another.
 
 use cluster_tests::servers::GaleraCluster;
 use weft_actors::ports::Target;

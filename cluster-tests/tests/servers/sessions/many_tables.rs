@@ -1,4 +1,5 @@
-//! Tables that change at the target between batches of so many tables that their texts are not read each time.
+//! Tests that the applier notices changes to target tables, even in batches with so many tables that it does
+//! not reread their definitions each time.
 
 use cluster_tests::servers::{Flavour, has_mysql};
 use mysql_async::Error;

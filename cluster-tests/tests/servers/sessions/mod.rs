@@ -1,4 +1,4 @@
-//! Real servers as target instances.
+//! Tests of the applier's sessions on real target servers.
 
 mod docket;
 mod galera;

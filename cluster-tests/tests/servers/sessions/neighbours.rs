@@ -1,4 +1,5 @@
-//! Directions into one instance keep their marks in one table, and stay out of each other's way there.
+//! Tests that directions into one instance, which share the table `weft.mark`, neither block nor deadlock
+//! each other.
 
 use std::time::Duration;
 
@@ -31,7 +32,7 @@ fn target(server: &Server, channel: &str) -> ServerTarget {
     ServerTarget::new(options)
 }
 
-/// Takes the direction over, gives a table a side line, and joins that again.
+/// Takes over the direction, moves a table into a held-table queue, and merges that queue back.
 async fn part_and_join(target: &ServerTarget) -> Result<(), TargetError> {
     let start = Scn::of_transaction(1, 2, 3);
     let stored = |at: &Recovered| StoredWatermark::new(start, Micros::ZERO, at.epoch, Vec::new());
@@ -59,7 +60,7 @@ async fn part_and_join(target: &ServerTarget) -> Result<(), TargetError> {
 
 async fn directions_that_begin_part_and_join_at_once_meet_no_deadlock(flavour: Flavour) {
     let server = installed_on(flavour, 2, TARGET).await;
-    // The marks of side lines stand between these.
+    // The marks of held-table queues sort between these.
     let targets = ["a", "b", "c", "x", "y", "z"].map(|channel| target(&server, channel));
     for _ in 0..10 {
         for done in join_all(targets.iter().map(part_and_join)).await {

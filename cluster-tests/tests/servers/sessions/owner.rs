@@ -1,4 +1,5 @@
-//! Who owns the channel: recoveries, fences, kills.
+//! Tests the ownership of a direction at its target: recovery from the marks, fencing by epoch, and killing
+//! an old owner's sessions.
 
 use std::sync::Arc;
 use std::time::Duration;

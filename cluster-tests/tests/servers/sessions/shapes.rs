@@ -1,4 +1,5 @@
-//! Tables that are not the same on both sides, and those that change while rows flow.
+//! Tests the applier with tables whose definitions differ between source and target, or change while rows are
+//! applied.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, has_mysql};

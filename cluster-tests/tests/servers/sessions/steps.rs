@@ -1,4 +1,4 @@
-//! Every step of a session, each way of writing rows by the same tests.
+//! Tests every step of the applier's session, both by replaying row events and by SQL.
 
 use cluster_tests::servers::Flavour;
 use weft_core::filter::verdict::Verdict;

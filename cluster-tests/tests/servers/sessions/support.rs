@@ -1,4 +1,5 @@
-//! A source whose changes are captured straight from its binlog files, and a target to apply them to.
+//! Shared setup of the applier's session tests: a source whose changes are read directly from its binlog
+//! files, and a target to apply them to.
 
 use std::sync::Arc;
 

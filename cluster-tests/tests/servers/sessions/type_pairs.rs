@@ -1,5 +1,6 @@
-//! Every pair of types: a value that is written into the other one waits, or the sites are equal once the later one has
-//! altered its table, whichever that is. The server's own `ALTER` is the oracle.
+//! Tests every pair of column types. A value that arrives in a column of the other type must either wait, or
+//! leave the sites equal once both have altered the table, in either order. The server's own `ALTER` gives
+//! the expected result.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! `weft.conflict` at the site that decides conflicts by a rule. It is read back from the binlog.
+//! The model of `weft.conflict` at the site that decides conflicts by a rule. Its rows are reconstructed from
+//! the model's binlog.
 
 use weft_core::filter::referee::Ruling;
 use weft_core::filter::verdict::Verdict;

@@ -1,4 +1,4 @@
-//! The binlog events for `weft.ddl`, `weft.line` and `weft.conflict`.
+//! Encodes the model's writes to `weft.ddl`, `weft.line` and `weft.conflict` as binlog events.
 
 use weft_core::binlog::event::EventType;
 use weft_core::filter::referee::Ruling;

@@ -1,5 +1,5 @@
-//! A model database as a target that holds tables. It creates held-table queues (side lines) and joins them again, each in one
-//! transaction.
+//! Implements the holding of tables on a model database. It creates held-table queues and merges them back
+//! into the main line, each in one transaction.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -29,7 +29,7 @@ use crate::sim::instance::ModelServer;
 use crate::sim::mutation::Mutation;
 use crate::sim::ports::ddl::{ModelDdlSession, accounted_for, table_id};
 
-/// The marks of all shards of the main line (None) or of a side line.
+/// The marks of all shards of the main line (`None`) or of a held-table queue.
 type MarksOfLine<'a> = (Option<LineId>, &'a [(u16, Mark)]);
 
 fn has_moved() -> TargetError {

@@ -1,4 +1,4 @@
-//! Tables that are unverified or known to differ, until they are found equal.
+//! Tests that a table stays listed as unverified or different until a comparison finds it equal.
 
 use cluster_tests::nodes::{Deployment, PATIENCE, run_program};
 use cluster_tests::on_both_flavours;
