@@ -349,7 +349,6 @@ impl DirectionState {
 
     fn shard_died(&mut self, myself: &ActorRef<DirectionMessage>, who: ActorId, error: &str) {
         let Life::Running(run) = &self.life else { return };
-        // A shard of an earlier incarnation is ignored.
         let Some(broken) = run.died(who) else { return };
         tracing::error!(direction = self.args.direction(), error, "a shard crashed");
         let (scn, whole) = match broken {
@@ -441,7 +440,6 @@ impl DirectionState {
         let trace_id = stop.scn.and_then(|scn| self.args.trace.id(scn)).map(tracing::field::display);
         let scn = stop.scn.map(tracing::field::display);
         let (code, reason) = (stop.reason.code.as_str(), stop.reason.to_string());
-        // A lasting cause recurs every few seconds, but is logged as a warning only once.
         if told {
             tracing::debug!(direction, scn, trace_id, code, reason, "still stopped");
         } else {
