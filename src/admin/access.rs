@@ -1,4 +1,6 @@
-//! Who asks, and whether they may: the one place that decides it, for every route.
+//! Authenticates the caller of an HTTP request by token or client certificate, and checks that it has the
+//! role that the route requires. It also rejects requests from foreign web pages. Every route goes through
+//! this check.
 
 use std::net::IpAddr;
 
@@ -27,12 +29,12 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// Whoever asks a node that asks for no credentials.
+    /// The caller of a node that requires no credentials.
     fn of_this_machine() -> Caller {
         Caller { name: None, role: Role::Admin, credentials: false, feeds: Vec::new() }
     }
 
-    /// As the audit log has it.
+    /// Returns the caller's name for the audit log.
     pub fn who(&self) -> &str {
         self.name.as_deref().unwrap_or("loopback")
     }
@@ -44,19 +46,19 @@ impl FromRequest for Caller {
 
     fn from_request(request: &HttpRequest, _: &mut Payload) -> Self::Future {
         let known = request.extensions().get::<Caller>().cloned();
-        // Only of a route that everybody may use nothing is known.
+        // The caller is unknown only on routes that need no role.
         std::future::ready(known.ok_or_else(|| Denied::NoCredentials.refusal().into()))
     }
 }
 
-/// What a request says of its sender.
+/// The parts of a request that identify its sender.
 struct RequestIdentity<'a> {
     authorization: Option<&'a str>,
-    /// Names in the client certificate, which an authority of ours has signed.
+    /// The names in the client certificate, which a trusted CA has signed.
     certificate: &'a [String],
-    /// Only browsers send it: where the page comes from.
+    /// The origin of the web page that made the request. Only browsers send it.
     origin: Option<&'a str>,
-    /// By which name the node was called.
+    /// The host name under which the node was called.
     host: Option<&'a str>,
 }
 
@@ -65,7 +67,8 @@ struct RequestIdentity<'a> {
 pub(super) enum Denied {
     NoCredentials,
     UnknownToken,
-    /// A page whose name leads to this machine by now would read and command as if it were the node's own.
+    /// This prevents DNS rebinding, in which a web page points its own name at this machine to act as the
+    /// node's console.
     ForeignHost(String),
     ForeignPage {
         origin: String,
@@ -83,10 +86,10 @@ pub(super) enum Denied {
 }
 
 impl Denied {
-    /// Every label.
+    /// All values of the metric's label `reason`.
     pub const LABELS: [&str; 3] = ["credentials", "page", "role"];
 
-    /// The kind of cause, for the metric.
+    /// Returns the value of the metric's label `reason`.
     pub fn label(&self) -> &'static str {
         match self {
             Denied::NoCredentials | Denied::UnknownToken => "credentials",
@@ -137,7 +140,8 @@ impl std::fmt::Display for Denied {
     }
 }
 
-/// Decides a request to a route that takes the role `needs`. `is_local`: only this machine reaches the node.
+/// Authorizes a request to a route that requires the role `needs`. `is_local` says whether the node listens
+/// only on a loopback address.
 fn admit(
     asked: &RequestIdentity<'_>,
     accounts: &[Account],
@@ -158,7 +162,7 @@ fn admit(
     }
 }
 
-/// A token has precedence over a certificate, which a browser shows by itself.
+/// A token takes precedence over a certificate, because a browser presents its certificate automatically.
 fn identify(asked: &RequestIdentity<'_>, accounts: &[Account], is_local: bool) -> Result<Caller, Denied> {
     if accounts.is_empty() {
         return if is_local { Ok(Caller::of_this_machine()) } else { Err(Denied::NoCredentials) };
@@ -182,13 +186,14 @@ fn identify(asked: &RequestIdentity<'_>, accounts: &[Account], is_local: bool) -
     })
 }
 
-/// The token of an `Authorization` (RFC 6750); None: it is of another kind, such as a proxy's.
+/// Returns the bearer token of an `Authorization` header (RFC 6750), or `None` for another scheme, such as a
+/// proxy's.
 fn bearer(authorization: &str) -> Option<&str> {
     let (scheme, token) = authorization.trim().split_once(' ')?;
     scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
 }
 
-/// Whether nobody else can have a page by that name.
+/// Returns whether the host is `localhost` or an IP address, which no foreign web page can rebind.
 fn is_own_name(host: &str) -> bool {
     let name = match host.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
         Some((ipv6, _)) => ipv6,
@@ -197,16 +202,16 @@ fn is_own_name(host: &str) -> bool {
     name.eq_ignore_ascii_case("localhost") || name.parse::<IpAddr>().is_ok()
 }
 
-/// Whether the page came from where the request goes. Both leave out the port that goes without saying.
+/// Returns whether the page's origin is the requested host. Both headers omit the default port.
 fn is_own_page(origin: &str, host: &str) -> bool {
     origin.split_once("://").is_some_and(|(_, place)| place.eq_ignore_ascii_case(host))
 }
 
-/// Whether the node is reached from its own machine alone.
+/// Whether the node can be reached only from its own machine.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct IsLocal(pub bool);
 
-/// Whoever sent the request, if they have the role that is needed.
+/// Returns the sender of the request, if it has the required role.
 pub(super) fn of_request(request: &HttpRequest, needs: Role) -> Result<Caller, Denied> {
     let header = |name: HeaderName| {
         request.headers().get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
@@ -221,7 +226,7 @@ pub(super) fn of_request(request: &HttpRequest, needs: Role) -> Result<Caller, D
     };
     let accounts = request.app_data::<web::Data<dyn AdminState>>().map(|state| state.accounts());
     let is_local = request.app_data::<IsLocal>().is_some_and(|is_local| is_local.0);
-    // Where nobody says who may, nobody may.
+    // If the accounts are unavailable, access is denied.
     admit(&asked, &accounts.ok_or(Denied::NoCredentials)?, is_local, needs)
 }
 

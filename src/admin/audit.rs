@@ -1,4 +1,5 @@
-//! The audit log: what is written there of a change, whatever becomes of it, and how it is read.
+//! Records every change that is requested over HTTP in the audit log, together with its outcome, and serves
+//! `/v1/audit`.
 
 use std::fmt::Display;
 use std::future::Future;
@@ -42,16 +43,16 @@ impl From<&Record> for AuditEntry {
     }
 }
 
-/// What somebody wants changed.
+/// The description of a requested change, for the audit log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Change {
     pub action: &'static str,
     pub subject: String,
-    /// Without secrets.
+    /// It must not contain secrets.
     pub detail: String,
 }
 
-/// What the audit log says of a change that was made.
+/// The result of a successful change, as the audit log records it.
 pub(super) trait Outcome {
     fn outcome(&self) -> String {
         "done".to_owned()
@@ -70,10 +71,10 @@ impl Outcome for AuditEffect {
     }
 }
 
-/// The SCN that was meant.
+/// The result of a channel command, which may be an SCN.
 impl Outcome for Option<String> {}
 
-/// The id of what was begun.
+/// The id of a run that was started.
 impl Outcome for u64 {}
 
 impl Outcome for Applied {
@@ -89,7 +90,7 @@ impl Outcome for Applied {
     }
 }
 
-/// The first word on a change that somebody wants now.
+/// Returns the record for a change that starts now.
 fn begin(state: &dyn AdminState, who: &str, change: Change) -> Record {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     Record {
@@ -105,13 +106,13 @@ fn begin(state: &dyn AdminState, who: &str, change: Change) -> Record {
     }
 }
 
-/// A change that was refused before it began.
+/// Returns the record for a change that was refused before it began.
 pub(super) fn refused(state: &dyn AdminState, who: &str, change: Change, why: &dyn Display) -> Record {
     begin(state, who, change).refused(why)
 }
 
-/// Passes on what was looked at before a change. Where that forbids the change, the audit log says so; `change` is None
-/// where nothing was to be changed yet.
+/// Passes on the result of a check that precedes a change, and records a failure in the audit log. `change`
+/// is `None` for a dry run, which is not recorded.
 pub(super) async fn checked<T>(
     state: &dyn AdminState,
     caller: &Caller,
@@ -124,7 +125,8 @@ pub(super) async fn checked<T>(
     Ok(seen?)
 }
 
-/// Makes a change and has the audit log say so, before and after. Both happen also where who asked hangs up.
+/// Makes a change, and records it in the audit log before and afterwards. All of this completes even if the
+/// client disconnects.
 pub(super) async fn carry_out<T, W>(
     state: &web::Data<dyn AdminState>,
     caller: &Caller,

@@ -1,4 +1,5 @@
-//! The archive of an instance's binlog: who is attached to it, and its files.
+//! The HTTP handlers for an instance's binlog archive. They list its connected replicas and its files, and
+//! download a file.
 
 use actix_web::http::StatusCode;
 use actix_web::http::header::CACHE_CONTROL;
@@ -14,17 +15,21 @@ use super::access::Caller;
 use super::problem::Refusal;
 use super::{AdminState, CommandError, fresh, input};
 
-/// Some bytes each, or why there are no more though more were due.
+/// The chunks of a download. An error means that it ended early.
 pub type BinlogBytes = mpsc::Receiver<Result<Bytes, String>>;
 
-/// The archives of this node.
+/// Access to this node's binlog archives.
 pub trait Binlogs: Send + Sync {
-    /// The oldest first.
+    /// Returns the archive's files, oldest first.
     ///
     /// # Errors
-    /// Here and below: the node keeps no such archive, or that no such file.
+    /// The node has no archive of this instance.
     fn files(&self, instance: &str) -> Result<Vec<BinlogFile>, CommandError>;
-    /// A file as its server wrote it; with `until`, it and those behind it as one that ends before then.
+    /// Returns a file as its server wrote it. With `until`, it joins this file and the later ones into one
+    /// that ends before that time.
+    ///
+    /// # Errors
+    /// The node has no such archive or file.
     fn read(&self, instance: &str, file: &str, until: Option<Micros>) -> Result<BinlogBytes, CommandError>;
 }
 
@@ -85,7 +90,7 @@ pub(super) async fn read(
     let (instance, file) = path.into_inner();
     let mut bytes = state.binlogs().read(&instance, &file, until.map(|Utc(time)| time))?;
     tracing::info!(instance, file, who = caller.who(), "a binlog file is being downloaded");
-    // An error breaks the answer off, so that nobody takes it for whole.
+    // An error aborts the response, so that the client does not take it for complete.
     let body = stream::poll_fn(move |context| {
         bytes.poll_recv(context).map_err(actix_web::error::ErrorInternalServerError)
     });

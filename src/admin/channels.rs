@@ -1,4 +1,5 @@
-//! Channels: what they are set to and how they do, and operators' commands for them.
+//! The HTTP handlers for `/v1/channels`. They show, add, change and remove channels, and accept commands such
+//! as pause and skip.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -57,7 +58,7 @@ pub(super) async fn list(state: web::Data<dyn AdminState>) -> HttpResponse {
     fresh(StatusCode::OK, views(state.as_ref()))
 }
 
-/// Gives the settings alone, as they are put back, to who accepts only TOML.
+/// A client that accepts only TOML gets just the settings, in the form in which it can send them back.
 pub(super) async fn show(
     request: HttpRequest,
     path: web::Path<String>,
@@ -131,7 +132,7 @@ pub(super) async fn command(
     Ok(fresh(StatusCode::OK, Commanded { done, to: Some(to), behind }))
 }
 
-/// The command, for the audit log.
+/// Describes the command for the audit log.
 fn change(command: &ChannelCommand) -> Change {
     let to = command.to.iter().map(|to| format!("to {to}"));
     let scn = command.scn.iter().map(|scn| format!("change {scn}"));

@@ -1,4 +1,5 @@
-//! `/v1/conflicts`: the conflicts on record at an instance, and writing the row that lost one.
+//! The HTTP handlers for `/v1/conflicts`. They list an instance's conflict log, and restore the row that lost
+//! a conflict.
 
 use std::sync::Arc;
 
@@ -15,33 +16,33 @@ use super::problem::Refusal;
 use super::state::Done;
 use super::{AdminState, CommandError, fresh, input};
 
-/// Conflicts of one answer, where the query does not say how many.
+/// The default number of conflicts in a response.
 const LIMIT: u32 = 50;
-/// The most that it may ask for: rows may be long.
+/// The maximum, which is low because rows may be long.
 const LIMIT_MAX: u32 = 200;
 
-/// What the routes need of the node.
+/// The node's operations that these routes need.
 pub trait Conflicts: Send + Sync {
-    /// The conflicts on record at an instance, whichever site it is at, the newest first.
+    /// Returns entries from the conflict log of an instance at any site, newest first.
     fn list(&self, wanted: ConflictQuery) -> BoxFuture<'_, Result<ConflictList, CommandError>>;
     /// Writes the row that lost the conflict `id` of the instance, as an application would.
     fn replay(&self, instance: String, id: u64) -> BoxFuture<'_, Result<(), CommandError>>;
 }
 
-/// Which conflicts are wanted.
+/// The filter for a list of conflicts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ConflictQuery {
-    /// Full name of the instance that has them on record.
+    /// The full name of the instance whose conflict log is read.
     pub instance: String,
     pub channel: Option<String>,
     /// `schema.table`, or the table's name alone.
     pub table: Option<String>,
     /// A value of one of the rows, or a key as it is printed, such as `id = 7`.
     pub key: Option<String>,
-    /// Only those with a smaller id: the last one of the answer before.
+    /// Selects only smaller ids. For the next page, pass the last id of the previous one.
     pub before: Option<u64>,
-    /// 1 to 200; 50 where it is left out.
+    /// From 1 to 200. The default is 50.
     pub limit: Option<u32>,
 }
 

@@ -1,4 +1,5 @@
-//! `/v1/copies`: has tables copied or made equal, and says how far that is.
+//! The HTTP handlers for `/v1/copies`. They start, stop and approve copies of existing rows, and report their
+//! progress.
 
 use std::sync::Arc;
 
@@ -14,11 +15,11 @@ use super::state::Done;
 use super::{AdminState, CommandError, fresh, input};
 use crate::copy::blocked::name_cause;
 
-/// What the routes need of the node. Any node answers for all sites.
+/// The node's operations that these routes need. Any node handles them for all sites.
 pub trait Copies: Send + Sync {
-    /// Answers once the order is stored at the target. Where one table is refused, all are.
+    /// Returns once the jobs are stored at the target. If one table is refused, no copy starts.
     fn start(&self, order: CopyOrder) -> BoxFuture<'_, Result<Vec<PlannedTable>, CommandError>>;
-    /// Of the directions that have had one, or of which it is not known.
+    /// Returns the directions that have had a copy, and those whose state is unknown.
     fn list(&self) -> BoxFuture<'_, Vec<DirectionCopy>>;
     fn stop(&self, choice: CopyChoice) -> BoxFuture<'_, Result<(), CommandError>>;
     /// Lets the copies that wait for approval delete the rows that they have counted.

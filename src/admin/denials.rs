@@ -1,7 +1,8 @@
-//! Refuses requests whose sender may not make them, and tells of them.
+//! The middleware that rejects unauthorized HTTP requests, and reports them.
 //!
-//! All are counted. Where somebody known wanted more than their role allows, the audit log says so too, at a pace: each
-//! record is written by every node of the site, and whoever may only look can send any number of requests.
+//! All rejections are counted in a metric. If a known caller exceeds its role, that is also recorded in the
+//! audit log. Those records are rate-limited, because every node of the site writes each one, and even a
+//! viewer can send any number of requests.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -18,16 +19,16 @@ use super::access::{Denied, of_request};
 use super::audit::{Change, refused};
 use crate::config::Role;
 
-/// So many are recorded in [`SPAN`] at most.
+/// The maximum number of records within [`SPAN`].
 const RECORDS_MAX: usize = 10;
 const SPAN: Duration = Duration::from_secs(60);
 
-/// When requests were recorded of late.
+/// The times of the recent records.
 #[derive(Default)]
 pub(super) struct RecentDenials(Mutex<Vec<Instant>>);
 
 impl RecentDenials {
-    /// Whether one more may be recorded now, which counts as done.
+    /// Returns whether another record is allowed now, and if so counts it.
     fn has_room(&self, now: Instant) -> bool {
         let mut times = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         times.retain(|at| now - *at < SPAN);
@@ -39,14 +40,14 @@ impl RecentDenials {
     }
 }
 
-/// Has the metric there before it counts, which would hide its first step.
+/// Starts the counters at zero, so that Prometheus sees their first increase.
 pub(super) fn begin_counting() {
     for reason in Denied::LABELS {
         metrics::ADMIN_DENIED.counter(&[("reason", reason)]).increment(0);
     }
 }
 
-/// The request was not served. Nothing here waits.
+/// Reports a rejected request, without blocking.
 pub(super) fn tell(request: &HttpRequest, denied: &Denied) {
     metrics::ADMIN_DENIED.counter(&[("reason", denied.label())]).increment(1);
     let (method, path) = (request.method().as_str(), request.path());
@@ -64,7 +65,7 @@ pub(super) fn tell(request: &HttpRequest, denied: &Denied) {
     task::spawn(async move { state.note(record).await });
 }
 
-/// Stands before a route, and lets in who has the role that it `needs`; None: everybody.
+/// Admits only callers that have the role `needs`. With `None`, it admits everybody.
 pub(super) async fn guard(
     needs: Option<Role>,
     request: ServiceRequest,

@@ -1,10 +1,10 @@
-//! Why admin HTTP does not start.
+//! The errors that keep the HTTP server at the admin address from starting.
 
 use std::io;
 
 use crate::config::Address;
 
-/// Why there is no admin HTTP.
+/// Why the HTTP server cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum AdminError {
     #[error(

@@ -1,4 +1,5 @@
-//! `/v1/feeds`: changes for programs, and commands for feeds that go into a sink.
+//! The HTTP handlers for `/v1/feeds`. They stream a feed's changes to programs as lines of JSON, and accept
+//! commands for feeds that have a sink.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,14 +24,14 @@ use super::problem::Refusal;
 use super::{AdminState, CommandError, denials, fresh, input};
 use crate::config::{Role, Span};
 
-/// An answer that is under way is held against the tokens so often.
+/// How often the token of a streaming response is checked again.
 const ADMITTED_FOR: Duration = Duration::from_millis(500);
 const WAIT_MAX: Duration = Duration::from_secs(3_600);
 
 pub trait Feeds: Send + Sync {
-    /// Begins an answer: whole lines, until it is over or the receiver is dropped.
+    /// Starts a response stream. It yields whole lines until it ends or the receiver is dropped.
     fn read(&self, request: FeedRequest) -> BoxFuture<'_, Result<mpsc::Receiver<Bytes>, FeedError>>;
-    /// The tables as the feed has them at a position; None: now.
+    /// Returns the feed's table definitions at a position, or the current ones for `None`.
     fn tables(&self, feed: String, at: Option<String>)
     -> BoxFuture<'_, Result<Vec<FeedTable>, CommandError>>;
     fn command(&self, feed: String, verb: FeedVerb) -> BoxFuture<'_, Result<FeedCommanded, CommandError>>;
@@ -41,9 +42,9 @@ pub struct FeedRequest {
     pub feed: String,
     pub after: FeedStart,
     pub tables: Option<TableFilter>,
-    /// It ends with the transaction that brings so many rows and statements.
+    /// The response ends after the transaction that reaches this number of rows and statements.
     pub limit: Option<u64>,
-    /// It ends once there was something and nothing more is there, or nothing came for so long.
+    /// The response ends once it has sent all available changes, or when none has arrived within this time.
     pub wait: Option<Duration>,
     /// A position of another site is accepted. Nodes of release e7a59f37 do not send the field.
     #[serde(default)]
@@ -117,7 +118,7 @@ pub(super) struct FeedTablesQuery {
     at: Option<String>,
 }
 
-/// Whoever asks, if they may read the feed's rows.
+/// Returns the caller, if it may read the feed's rows.
 fn reader(request: &HttpRequest, feed: &str) -> Result<Caller, Denied> {
     let caller = of_request(request, Role::Reader)?;
     match caller.role == Role::Admin || caller.feeds.iter().any(|own| own == feed) {
@@ -190,11 +191,11 @@ pub(super) async fn changes(
     let lines = state.feeds().read(asked).await?;
     let mut answer = HttpResponse::Ok();
     answer.content_type("application/x-ndjson").insert_header((CACHE_CONTROL, "no-store"));
-    // For nginx in between, which would hold lines back.
+    // This keeps an nginx proxy from buffering the lines.
     Ok(answer.insert_header(("x-accel-buffering", "no")).streaming(while_admitted(request, feed, lines)))
 }
 
-/// The lines, for as long as the token counts.
+/// Streams the lines for as long as the caller's token stays valid.
 fn while_admitted(
     request: HttpRequest,
     feed: String,
@@ -234,7 +235,7 @@ fn narrowed(text: &str) -> Result<TableFilter, Refusal> {
     Ok(TableFilter::new(globs))
 }
 
-/// A number alone is seconds.
+/// Parses the parameter `wait`. A number without a unit means seconds.
 fn time_to_wait(text: &str) -> Result<Duration, Refusal> {
     let wait =
         text.parse().map(Duration::from_secs).ok().or_else(|| text.parse().ok().map(|span: Span| span.0));

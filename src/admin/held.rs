@@ -1,4 +1,5 @@
-//! `/v1/held`: tables that wait for an operator, and the ways out.
+//! The HTTP handlers for `/v1/held`. They list the held tables, whose changes wait for an operator, and pass
+//! or skip the change that holds them.
 
 mod selection;
 
@@ -22,7 +23,7 @@ use crate::config::Role;
 pub(super) use selection::pass_selection;
 pub use selection::{HeldSelection, PassedChanges, SelectedStatement};
 
-/// Characters of a statement in the audit log.
+/// The maximum number of characters of a statement in the audit log.
 const STATEMENT_CHARS_MAX: usize = 200;
 const FOUND_ANEW_WITHIN: Duration = Duration::from_secs(5);
 /// Long enough for a statement to time out on a lock, and for the status to show that at another site.
@@ -67,7 +68,7 @@ pub struct WaitingStatement {
     pub destroys: bool,
 }
 
-/// What the routes need of the node, besides its status.
+/// The node's operations that these routes need, besides its status.
 pub trait HeldDetails: Send + Sync {
     /// Fills in `sizes`, `waiting` and `problem`, within a few seconds.
     fn describe(&self, all: Vec<HeldTables>) -> BoxFuture<'_, Vec<HeldTables>>;
@@ -75,7 +76,7 @@ pub trait HeldDetails: Send + Sync {
     fn pass_waiting<'a>(&'a self, one: &'a HeldTables) -> BoxFuture<'a, Result<(), CommandError>>;
 }
 
-/// Of all sites, the oldest first.
+/// Returns the held tables of all sites, oldest first.
 fn all(state: &dyn AdminState) -> Vec<HeldTables> {
     let mut all = Vec::new();
     for one in state.status().channels {
@@ -99,7 +100,7 @@ pub(super) async fn list(state: web::Data<dyn AdminState>) -> HttpResponse {
     fresh(StatusCode::OK, state.held().describe(all(state.as_ref())).await)
 }
 
-/// Answers with what waited.
+/// Passes or skips one held change, and responds with its description.
 pub(super) async fn command(
     caller: Caller,
     path: web::Path<(String, String)>,
@@ -178,7 +179,7 @@ fn command_for(one: &HeldTables, way: WayOut) -> Result<ChannelCommand, CommandE
     })
 }
 
-/// What the status says now of the statement that was passed; None: its tables have moved past it.
+/// Returns the current status of the statement that was passed, or `None` if its tables have moved past it.
 fn still_waiting(state: &dyn AdminState, passed: &HeldTables) -> Option<HeldStatus> {
     let is_same = |one: &HeldTables| {
         (&one.channel, &one.to, &one.held.scn) == (&passed.channel, &passed.to, &passed.held.scn)
@@ -200,7 +201,8 @@ async fn await_result(state: &dyn AdminState, passed: &HeldTables) -> Result<(),
     Ok(())
 }
 
-/// A node that has just taken the direction over finds anew what waits, under the same number.
+/// Sends the command, with retries. A node that has just taken the direction over needs a moment to find the
+/// held change again, under the same number.
 async fn tell(state: &dyn AdminState, command: ChannelCommand) -> Result<Option<String>, CommandError> {
     let until = Instant::now() + FOUND_ANEW_WITHIN;
     loop {
@@ -211,7 +213,8 @@ async fn tell(state: &dyn AdminState, command: ChannelCommand) -> Result<Option<
     }
 }
 
-/// What a person has seen at another node is known here a moment later.
+/// Finds the held change with this number. It waits briefly, because the operator may have seen it at another
+/// node first.
 async fn find(state: &dyn AdminState, number: &str) -> Result<HeldTables, CommandError> {
     let until = Instant::now() + FOUND_ANEW_WITHIN;
     while Instant::now() < until {

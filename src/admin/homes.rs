@@ -1,4 +1,5 @@
-//! `/v1/homes`: the home maps for routers, moves of buckets, and misrouted writes.
+//! The HTTP handlers for `/v1/homes`. They serve home maps to the routers that send each write to its home
+//! site, move buckets, and list misrouted writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,7 +22,7 @@ const WAIT_MAX: Span = Span::secs(3_600);
 const LIMIT_DEFAULT: usize = 100;
 const LIMIT_MAX: usize = 10_000;
 
-/// What the routes need of the node. `name` is the name of a map.
+/// The node's operations that these routes need. `name` is the name of a map.
 pub trait Homes: Send + Sync {
     /// The maps that this node's site has.
     fn names(&self) -> Vec<String>;

@@ -1,4 +1,5 @@
-//! What people look at beyond the status: the last day, the tables of channels and instances, and nodes' machines.
+//! The HTTP handlers for the console's background information: the last day's history, table statistics, and
+//! each node's resources and log.
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
@@ -9,12 +10,13 @@ use super::problem::Refusal;
 use super::{AdminState, CommandError, fresh, input};
 use crate::history::report::HistoryReport;
 
-/// What the routes need of the node. Each refuses a name that there is not.
+/// The node's operations that these routes need. Each fails for an unknown name.
 pub trait Insights: Send + Sync {
-    /// With the points of this channel, and only the events that concern it.
+    /// Returns the history. With a channel, it has that channel's points, and only the events that concern
+    /// it.
     fn history(&self, channel: Option<String>) -> BoxFuture<'_, Result<HistoryReport, CommandError>>;
     fn tables_of_channel(&self, channel: String) -> BoxFuture<'_, Result<ChannelTables, CommandError>>;
-    /// All that a channel could take.
+    /// Returns all tables that a channel could replicate.
     fn tables_of_instance(&self, instance: String) -> BoxFuture<'_, Result<InstanceTables, CommandError>>;
     fn machine(&self, node: String) -> BoxFuture<'_, Result<NodeMachine, CommandError>>;
     fn log(&self, node: String) -> BoxFuture<'_, Result<LogLines, CommandError>>;

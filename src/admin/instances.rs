@@ -1,4 +1,5 @@
-//! Instances: where they are and how they do, what their tables looked like, and which server is the primary.
+//! The HTTP handlers for `/v1/instances`. They show an instance's servers, status and schema history, switch
+//! it to a new primary, and skip a gap.
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
@@ -15,27 +16,27 @@ use super::{AdminState, CommandError, fresh, input};
 use crate::config::edit;
 use crate::watch::report::WatchedTable;
 
-/// What the routes need of the node. It has those asked who get at the instance, whichever site it is at.
+/// The node's operations that these routes need. They work for instances of any site.
 pub trait Instances: Send + Sync {
     /// Every instance of all sites.
     fn places(&self) -> Vec<InstancePlace>;
-    /// Whether the server at `to` (`host:port`) can serve the instance from now on; gives those of the servers that
-    /// the configuration lists which stay as its replicas.
+    /// Checks that the server at `to` (`host:port`) can become the instance's primary. Returns the configured
+    /// servers that stay as its replicas.
     ///
     /// # Errors
-    /// It cannot be reached, was not promoted, or lacks changes; with what to do.
+    /// The server is unreachable, was not promoted, or lacks changes. The message says what to do.
     fn successor(&self, instance: String, to: String) -> BoxFuture<'_, Result<Vec<String>, CommandError>>;
-    /// What the tables looked like that some channel replicates.
+    /// Returns the definitions of the replicated tables at a point in time.
     ///
     /// # Errors
-    /// The history does not reach there.
+    /// That point is outside the schema history.
     fn schema(&self, wanted: SchemaQuery) -> BoxFuture<'_, Result<SchemaView, CommandError>>;
-    /// Has capture go on behind changes that are lost.
+    /// Restarts capture after a gap, without the lost changes.
     ///
     /// # Errors
-    /// It does not stand at any, or a channel reads from the instance.
+    /// Capture is not stopped at a gap, or a channel reads from the instance.
     fn skip(&self, instance: String) -> BoxFuture<'_, Result<(), CommandError>>;
-    /// The tables of the channels that are compared all the time, from the nodes that do it.
+    /// Returns the tables that are compared continuously, as reported by the nodes that compare them.
     fn watched(&self) -> BoxFuture<'_, Result<Vec<WatchedTable>, CommandError>>;
 }
 
@@ -71,14 +72,14 @@ pub struct SwitchBody {
     pub to: String,
 }
 
-/// Which tables are wanted, and when.
+/// A request for table definitions at a point in time.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SchemaQuery {
     /// Full name of the instance.
     pub instance: String,
-    /// As [`Moment`] reads it; None: now.
+    /// The point in time, in a form that [`Moment`] parses. `None` means now.
     pub at: Option<String>,
-    /// `schema.table`, or the table's name alone; None: all.
+    /// `schema.table`, or the table's name alone. `None` means all tables.
     pub table: Option<String>,
 }
 
@@ -194,7 +195,7 @@ pub(super) async fn skip(
     Ok(fresh(StatusCode::OK, Done { done: true }))
 }
 
-/// Of the schema's route: the instance is in the path.
+/// The query of the route `schema`. The instance is in the path.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct SchemaParameters {

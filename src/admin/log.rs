@@ -1,4 +1,4 @@
-//! What the node writes to its log.
+//! The HTTP handlers for `/v1/log`, which show and change the node's log level.
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};

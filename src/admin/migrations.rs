@@ -14,7 +14,8 @@ use super::problem::Refusal;
 use super::{AdminState, CommandError, fresh, input};
 use crate::config::Role;
 
-/// What the routes need of the node. `instance` is the full name of the instance where the migration runs.
+/// The node's operations that these routes need. `instance` is the full name of the instance where the
+/// migration runs.
 pub trait Migrations: Send + Sync {
     /// Starts an approval at the current end of the instance's binlog.
     fn start(&self, instance: String, request: NewApproval)

@@ -1,31 +1,33 @@
-//! Admin HTTP: health, readiness, metrics, status, what operators have the node do, and the web console.
+//! The HTTP server at a node's admin address. It serves the API that commands use, the health checks, the
+//! metrics, feeds and the web console.
 //!
-//! It knows nothing of the node but [`AdminState`]; all that it decides is who may use which route.
+//! It reaches the node only through [`AdminState`], and itself decides only who may use which route.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `routes` | every route, the role that it takes, and the OpenAPI document of them |
-//! | `access` | who asks, and whether they may |
-//! | `denials` | refuses those who may not, and tells of them |
-//! | `state` | what the node says of itself, and is told as a whole |
-//! | `audit` | who had what changed |
-//! | `channels` | commands for channels |
-//! | `held` | tables that wait for an operator |
-//! | `migrations` | approves the statements of a migration in advance |
-//! | `switchovers` | moves all writes to another instance |
-//! | `homes` | home maps, moves of buckets, and misrouted writes |
-//! | `feeds` | changes for programs, and commands for sinks |
-//! | `nodes` | commands for nodes |
-//! | `instances` | the database servers: positions, schema history, another primary |
-//! | `conflicts`, `verify`, `repairs`, `copies` | rows that met, whether both sides have the same, and making it so |
-//! | `waits` | positions, and waiting until changes have arrived |
-//! | `insights` | the last day, tables, and the machines of nodes |
-//! | `console` | the files of the web console |
-//! | `log` | what the node writes to its log |
-//! | `input` | reads queries and JSON bodies, and says what is wrong with them |
-//! | `problem` | how a refusal is answered |
-//! | `server`, `tls`, `error` | the listening side |
-//! | `metrics` | the recorder behind `/metrics` |
+//! | `routes` | Lists every route with its required role, and builds the OpenAPI document. |
+//! | `access` | Authenticates and authorizes callers. |
+//! | `denials` | Rejects and reports unauthorized requests. |
+//! | `state` | Health, status, metrics and the configuration. |
+//! | `audit` | The audit log. |
+//! | `channels` | Settings and commands of channels. |
+//! | `held` | Held tables, which wait for an operator. |
+//! | `migrations` | Approves the statements of a migration in advance. |
+//! | `switchovers` | Moves all writes to another instance. |
+//! | `homes` | Home maps, moves of buckets, and misrouted writes. |
+//! | `feeds` | Streams changes to programs, and controls sinks. |
+//! | `binlogs` | Binlog archives. |
+//! | `nodes` | Drains and removes nodes. |
+//! | `instances` | The servers and schema history of instances, and switching the primary. |
+//! | `conflicts`, `verify`, `repairs`, `copies` | The conflict log, comparisons, repairs and copies. |
+//! | `waits` | Positions, and waiting until changes have arrived. |
+//! | `insights` | The last day's history, table statistics, and the resources of nodes. |
+//! | `console` | The files of the web console. |
+//! | `log` | The log level. |
+//! | `input` | Parses queries and JSON bodies, with readable errors. |
+//! | `problem` | Error responses. |
+//! | `server`, `tls`, `error` | The listener, its TLS, and its startup errors. |
+//! | `metrics` | The recorder behind `/metrics`. |
 
 mod access;
 pub mod audit;
@@ -91,39 +93,39 @@ use crate::check::Finding;
 use crate::config::Account;
 use crate::config::edit::EditError;
 
-/// What admin HTTP needs of the node. Called from the server's own threads; `status` and `ready` only
-/// read what is at hand.
+/// The interface through which the HTTP server uses the node. It is called from the server's own threads.
+/// `status` and `ready` only read state that is in memory.
 pub trait AdminState: Send + Sync {
     /// The node's id.
     fn name(&self) -> String;
-    /// Who may use admin HTTP at this moment; nobody is named: whoever is on this machine.
+    /// Returns the accounts that may use the API now. If there are none, every user of this machine may.
     fn accounts(&self) -> Vec<Account>;
-    /// The deployment as this node knows it now.
+    /// Returns the status of the whole deployment, as this node knows it now.
     fn status(&self) -> StatusReport;
-    /// Whether the node does what it is there for; without `channels` as far as nothing in their data stands against it.
+    /// Checks that the node is doing its work. Unless `channels` is set, problems of channels are ignored.
     ///
     /// # Errors
-    /// The reasons why it does not, each a line; never empty.
+    /// The reasons why the node is not ready, one line each. There is at least one.
     fn ready(&self, channels: bool) -> Result<(), Vec<String>>;
-    /// Keeps a record of the audit log, or says in the node's own log that it could not.
+    /// Stores a record in the audit log. A failure is written to the node's own log.
     fn note(&self, record: Record) -> BoxFuture<'_, ()>;
-    /// The newest so many records of the audit log, the newest first.
+    /// Returns up to `limit` records of the audit log, newest first.
     fn audit(&self, limit: usize) -> Vec<Record>;
-    /// Full name of the target of the direction that a command means.
+    /// Returns the full name of the target of the direction to which a command applies.
     ///
     /// # Errors
-    /// There is none, or several.
+    /// No direction matches, or several do.
     fn target_of(&self, command: &ChannelCommand) -> Result<String, CommandError>;
-    /// Carries out an operator's command. Gives the SCN that `since` stands for, where there is one.
+    /// Carries out an operator's command. Returns the SCN to which `since` was resolved, if there is one.
     fn channel_command(&self, command: ChannelCommand)
     -> BoxFuture<'_, Result<Option<String>, CommandError>>;
     /// Carries out an operator's command for a node.
     fn node_command(&self, command: NodeCommand) -> BoxFuture<'_, Result<(), CommandError>>;
-    /// The configuration that runs. Not to be shown, as there may be passwords in it.
+    /// Returns the text of the running configuration. It must not be shown, because it may contain passwords.
     fn configuration(&self) -> String;
-    /// The last day, tables, and the machines of nodes.
+    /// The last day's history, table statistics, and the resources of nodes.
     fn insights(&self) -> &dyn Insights;
-    /// What the status does not say about held tables.
+    /// The details of held tables that the status does not have.
     fn held(&self) -> &dyn held::HeldDetails;
     /// The home maps.
     fn homes(&self) -> &dyn homes::Homes;
@@ -131,14 +133,14 @@ pub trait AdminState: Send + Sync {
     fn migrations(&self) -> &dyn migrations::Migrations;
     /// The database servers.
     fn instances(&self) -> &dyn Instances;
-    /// Has all sites run what `edit` makes of the configuration, or says what that would do.
+    /// Edits the configuration and applies it at all sites, or only reports what would change.
     fn reconfigure(&self, edit: Edit, depth: ApplyDepth) -> BoxFuture<'_, Result<Applied, CommandError>>;
-    /// Shows what `weft verify` found in `/metrics`.
+    /// Publishes the results of `weft verify` in `/metrics`.
     ///
     /// # Errors
-    /// No channel is between two of these instances; nothing is shown then.
+    /// A result names two instances that no channel connects. Nothing is published then.
     fn compared(&self, found: &[Compared]) -> Result<(), CommandError>;
-    /// The conflicts that are on record.
+    /// The conflict logs.
     fn conflicts(&self) -> &dyn Conflicts;
     /// The comparisons that this node makes.
     fn verifications(&self) -> &dyn Verifications;
@@ -154,9 +156,9 @@ pub trait AdminState: Send + Sync {
     fn waits(&self) -> &dyn waits::Waits;
     /// The switchovers and fences of all sites.
     fn switchovers(&self) -> &dyn switchovers::Switchovers;
-    /// Brings the metrics up to date that are measured only when somebody asks for them.
+    /// Updates the metrics that are measured only when they are scraped.
     fn measure(&self);
-    /// What is shown of the recorder's text.
+    /// Filters the rendered metrics before they are served.
     fn shown_of(&self, metrics: String) -> String {
         metrics
     }
@@ -193,7 +195,7 @@ impl Edit {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Acceptance {
     pub codes: BTreeSet<String>,
-    /// The only channel for which they are accepted; None: all channels.
+    /// The only channel for which they are accepted, or `None` for all channels.
     pub channel: Option<String>,
 }
 
@@ -237,14 +239,14 @@ pub struct Applied {
     pub version: String,
 }
 
-/// How far a new configuration is taken.
+/// How far a request to change the configuration is carried out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ApplyDepth {
-    /// It is held against the one that runs; nobody is asked.
+    /// Only compares it with the running configuration, without asking any node.
     Difference,
-    /// Nodes and databases are asked too, so that it is refused if it would be.
+    /// Also asks the nodes and databases, to find out whether it would be refused.
     DryRun,
-    /// All sites go over to it.
+    /// Applies it at all sites.
     Whole,
 }
 
@@ -254,14 +256,16 @@ pub struct ChannelCommand {
     /// The channel's name.
     pub channel: String,
     pub verb: ChannelVerb,
-    /// Full name of the direction's target; None: the one at this site, or the only one.
+    /// The full name of the direction's target. `None` means the target at this site, or the only one.
     pub to: Option<String>,
-    /// With `skip`: the change that is meant, as the reason names it; None: the one it stopped at.
+    /// For `skip`: the SCN of the change, as the stop's reason names it. `None` means the change at which the
+    /// direction stopped.
     pub scn: Option<String>,
-    /// With `rewind`, `may-rewind` and `run-until`: an SCN or a time, as [`Moment`](weft_core::moment::Moment) reads it.
+    /// For `rewind`, `may-rewind` and `run-until`: an SCN or a time, in a form that
+    /// [`Moment`](weft_core::moment::Moment) parses.
     #[serde(default)]
     pub since: Option<String>,
-    /// With `pass-held` and `skip-held`: the number of what is held.
+    /// For `pass-held` and `skip-held`: the number of the held change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held: Option<u32>,
 }
@@ -271,23 +275,24 @@ pub struct ChannelCommand {
 pub enum ChannelVerb {
     Pause,
     Resume,
-    /// Skips the change that stopped the direction, on the record.
+    /// Skips the change that stopped the direction, and records that in the conflict log.
     Skip,
-    /// Skips the statement that stopped the direction and over all that wait behind it, each on the record.
+    /// Skips the statement that stopped the direction and all statements that wait after it, and records each
+    /// in the conflict log.
     SkipStatements,
-    /// Writes again what was changed since.
+    /// Applies the changes since a moment again.
     Rewind,
-    /// Only says whether `Rewind` would do that. A verb of its own, so that a node of another release does not take one
-    /// for the other.
+    /// Only checks whether `Rewind` is possible. It is a separate verb, so that a node of another release
+    /// cannot mistake it for a real rewind.
     MayRewind,
-    /// Goes on to just before a moment, and pauses there.
+    /// Runs until just before a moment, and then pauses.
     RunUntil,
     PassHeld,
     SkipHeld,
 }
 
 impl ChannelVerb {
-    /// As the command line, the url and the audit log spell it.
+    /// Returns the verb as the command line, the URL and the audit log spell it.
     pub const fn as_str(self) -> &'static str {
         match self {
             ChannelVerb::Pause => "pause",
@@ -330,13 +335,13 @@ pub struct CommandBody {
     pub dry_run: bool,
 }
 
-/// Why a channel command was refused; each text is a line that says what to do.
+/// Why a command was refused. Each text is one line that says what to do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum CommandError {
-    /// No such channel or direction at this node.
+    /// The command names something that does not exist.
     #[error("{0}")]
     NotFound(String),
-    /// It does not fit the state that the direction is in.
+    /// The command is not possible in the current state.
     #[error("{0}")]
     Conflict(String),
 }
@@ -354,7 +359,7 @@ impl From<EditError> for CommandError {
     }
 }
 
-/// An answer that holds for this moment only.
+/// Returns a JSON response that must not be cached.
 fn fresh(code: StatusCode, body: impl Serialize) -> HttpResponse {
     HttpResponse::build(code).insert_header((CACHE_CONTROL, "no-store")).json(body)
 }

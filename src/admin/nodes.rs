@@ -1,4 +1,4 @@
-//! Commands for nodes.
+//! The HTTP handlers that drain, undrain and remove a node.
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
@@ -21,13 +21,13 @@ pub struct NodeCommand {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum NodeVerb {
-    /// It gives away what it serves, and goes on as one that follows.
+    /// The node hands its instances to other nodes, and continues as a follower.
     Drain,
     Undrain,
 }
 
 impl NodeVerb {
-    /// As the command line and the url spell it.
+    /// Returns the verb as the command line and the URL spell it.
     pub const fn as_str(self) -> &'static str {
         match self {
             NodeVerb::Drain => "drain",

@@ -1,4 +1,4 @@
-//! Errors as problem JSON (RFC 9457).
+//! Turns every error of the HTTP API into a response in the problem JSON format of RFC 9457.
 
 use std::fmt;
 
@@ -36,7 +36,7 @@ pub struct Problem {
 /// Media type of a [`Problem`].
 pub const PROBLEM_JSON: &str = "application/problem+json";
 
-/// Why a request is not carried out, as it is answered.
+/// An error response to a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Refusal {
     pub code: StatusCode,
@@ -57,8 +57,8 @@ impl Refusal {
     }
 }
 
-/// Stands around a route whose body may have so many bytes: what the HTTP framework refuses by itself is answered as all
-/// refusals are.
+/// Middleware that turns the HTTP framework's own errors into the same format as all others. `body_max` is
+/// the route's limit for the body, in bytes.
 pub(super) async fn in_own_words(
     body_max: usize,
     request: ServiceRequest,
@@ -141,7 +141,7 @@ impl From<CommandError> for Refusal {
     }
 }
 
-/// What a path that nobody answers at gets.
+/// Returns the error for a path that matches no route.
 pub(super) fn not_served(request: &HttpRequest) -> Refusal {
     let detail = format!(
         "there is no route {} {}; GET /v1/openapi.json lists all routes",

@@ -1,4 +1,5 @@
-//! `/v1/repairs`: has the node find who is right where sites differ, and make them equal.
+//! The HTTP handlers for `/v1/repairs`. They start, show and stop repairs, which find the rows that differ
+//! between sites and make them equal.
 
 use std::sync::Arc;
 
@@ -13,19 +14,19 @@ use super::verify::Started;
 use super::{AdminState, CommandError, fresh, input};
 use crate::repair::report::{RepairOrder, RepairRun};
 
-/// What the routes need of the node. Nothing here waits: the repair goes on behind it.
+/// The node's operations that these routes need. None of them waits, because a repair runs in the background.
 pub trait Repairs: Send + Sync {
-    /// Gives the run's id.
+    /// Starts a repair, and returns its id.
     ///
     /// # Errors
-    /// There is no such channel or instance, or another run is under way.
+    /// There is no such channel or instance, or another repair is running.
     fn start(&self, order: RepairOrder, who: String) -> Result<u64, CommandError>;
-    /// The last runs, the newest first.
+    /// Returns the recent runs, newest first.
     fn runs(&self) -> Vec<RepairRun>;
-    /// Ends a run; what it has repaired stays so.
+    /// Stops a run. The rows that it has repaired stay repaired.
     ///
     /// # Errors
-    /// There is none with this id, or it has ended.
+    /// There is no run with this id, or it has ended.
     fn stop(&self, id: u64) -> Result<(), CommandError>;
 }
 
@@ -74,7 +75,7 @@ pub(super) async fn stop(
     Ok(fresh(StatusCode::OK, Done { done: true }))
 }
 
-/// The node was started anew, or many runs came after it.
+/// Returns the error for an unknown id. A node forgets runs when it restarts, and keeps only the last few.
 pub fn no_such_repair(id: u64) -> CommandError {
     CommandError::NotFound(format!("this node has no repair {id}; if it was restarted, run the repair again"))
 }

@@ -1,4 +1,5 @@
-//! The routes: who may use each, what answers, and how the OpenAPI document describes it.
+//! The table of all HTTP routes, each with its required role, its handler and its description for the OpenAPI
+//! document.
 
 mod homes;
 mod insights;
@@ -34,34 +35,34 @@ use crate::repair::report::{RepairOrder, RepairRun};
 use crate::watch::report::WatchedTable;
 use openapi::BodyShape;
 
-/// Longest body of a request in bytes, where nothing else is said.
+/// The default limit for a request's body, in bytes.
 const BODY_BYTES_MAX: usize = 16 << 10;
-/// Longest configuration in bytes.
+/// The limit for a configuration, in bytes.
 const CONFIG_BYTES_MAX: usize = 4 << 20;
-/// Longest list of what was compared in bytes: a line for each channel.
+/// The limit for the results of a comparison, which has an entry per channel.
 const COMPARED_BYTES_MAX: usize = 2 << 20;
 
-/// One way to ask the node something, or to have it do something.
+/// The definition of one route.
 pub struct Served {
     pub method: Method,
-    /// As actix matches it: `{name}` stands for one part of the path.
+    /// The actix pattern, in which `{name}` matches one segment.
     pub path: &'static str,
-    /// None: everybody may.
+    /// The required role, or `None` if everybody may use the route.
     pub needs: Option<Role>,
     answer: fn() -> Route,
-    /// Longest body in bytes.
+    /// The limit for the body, in bytes.
     body_max: usize,
-    /// What it does, in a few words.
+    /// A short summary of what the route does.
     about: &'static str,
-    /// Names and meanings of what the query may have.
+    /// The names and descriptions of the query parameters.
     query: &'static [(&'static str, &'static str)],
-    /// What the body may be.
+    /// The accepted forms of the body.
     takes: Vec<BodyShape>,
     answers: BodyShape,
 }
 
 impl Served {
-    /// `GET` and the like: who may, what answers, and what it does. It says no more than that it is done.
+    /// Defines a route whose response only confirms that it succeeded.
     fn of(
         method: Method,
         path: &'static str,
@@ -90,7 +91,7 @@ impl Served {
         Served { body_max, ..self }
     }
 
-    /// It changes the configuration.
+    /// Marks a route that changes the configuration.
     fn applying(self) -> Served {
         self.giving(BodyShape::of::<Applied>()).with_query(&[
             ("dry_run", "If true, only report what would change."),
@@ -123,7 +124,7 @@ fn delete(path: &'static str, needs: Role, answer: fn() -> Route, about: &'stati
     Served::of(Method::DELETE, path, needs, answer, about)
 }
 
-/// Every route. What is not here is not served.
+/// Returns every route that the server has.
 pub fn routes() -> Vec<Served> {
     let all = [
         of_the_console(),
@@ -143,7 +144,7 @@ pub fn routes() -> Vec<Served> {
     all.into_iter().flatten().collect()
 }
 
-/// Files that have no data in them.
+/// The console's files contain no data, so they need no role.
 fn of_the_console() -> Vec<Served> {
     vec![
         get("/", None, || web::to(console::index), "Open the web console")
@@ -153,7 +154,7 @@ fn of_the_console() -> Vec<Served> {
     ]
 }
 
-/// What the node says of itself.
+/// The routes about this node.
 fn of_the_node() -> Vec<Served> {
     vec![
         get("/healthz", None, || web::to(state::healthz), "Check that the node's process is running")
@@ -183,7 +184,7 @@ fn of_the_node() -> Vec<Served> {
     ]
 }
 
-/// All sites, their nodes and instances.
+/// The routes about all sites, their nodes and their instances.
 fn of_the_deployment() -> Vec<Served> {
     vec![
         get("/v1/status", Viewer, || web::to(state::status), "Get the status of the whole deployment")
@@ -310,7 +311,7 @@ fn of_channels() -> Vec<Served> {
     ]
 }
 
-/// Rows and tables are only for an admin, and for tokens that name the feed.
+/// Only an admin, or a token that lists the feed, may read its rows and tables.
 fn of_feeds() -> Vec<Served> {
     vec![
         get("/v1/feeds", Viewer, || web::to(feeds::list), "List the feeds")
@@ -355,7 +356,7 @@ fn of_feeds() -> Vec<Served> {
     ]
 }
 
-/// A binlog has every row.
+/// Only an admin may download a binlog, because it contains every row.
 fn of_binlogs() -> Vec<Served> {
     vec![
         get(
@@ -392,7 +393,7 @@ fn of_binlogs() -> Vec<Served> {
     ]
 }
 
-/// What became of rows: conflicts, and whether both sides have the same.
+/// The routes for conflicts, comparisons and repairs.
 fn of_data() -> Vec<Served> {
     vec![
         get(
@@ -465,7 +466,7 @@ fn of_data() -> Vec<Served> {
     ]
 }
 
-/// Serves the routes, each behind its guard.
+/// Registers the routes, each with its authorization check.
 pub(super) fn configure(config: &mut web::ServiceConfig) {
     for Served { method, path, needs, body_max, answer, .. } in routes() {
         let guarded =

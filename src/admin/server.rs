@@ -1,4 +1,4 @@
-//! Binds the admin address and serves it until it is stopped.
+//! Starts and stops the HTTP server at the node's admin address.
 
 use std::io;
 use std::net::TcpListener;
@@ -17,14 +17,17 @@ use super::tls::{AdminTls, note_certificate};
 use super::{AdminState, denials, metrics, routes};
 use crate::config::Address;
 
-/// Seconds that a request under way gets to end when the server stops.
+/// How many seconds a running request may take to finish when the server stops.
 const SHUTDOWN_TIMEOUT_S: u64 = 2;
-/// Longer than clients keep an idle connection. If the node closed it first, a request that just goes out would be lost.
+/// This is longer than clients keep an idle connection. If the node closed it first, a request that was just
+/// being sent would be lost.
 const IDLE_MAX: Duration = Duration::from_secs(120);
-/// For the head of a request. A machine that stalls for some seconds is no slow client.
+/// The timeout for a request's headers. It is generous, because the machine itself may stall for a few
+/// seconds.
 const HEAD_WITHIN: Duration = Duration::from_secs(30);
 
-/// A running server. Stop it with [`AdminServer::stop`]; dropped, it goes on until the runtime ends.
+/// A running server. Stop it with [`AdminServer::stop`]. If it is only dropped, it runs until the runtime
+/// ends.
 #[derive(Debug)]
 pub struct AdminServer {
     handle: ServerHandle,
@@ -56,7 +59,7 @@ pub fn serve(
     .workers(1)
     .keep_alive(IDLE_MAX)
     .client_request_timeout(HEAD_WITHIN)
-    // A line of a feed is not to wait for the acknowledgement of the one before.
+    // A line of a feed must not wait until the previous one is acknowledged.
     .tcp_nodelay(true)
     .disable_signals()
     .shutdown_timeout(SHUTDOWN_TIMEOUT_S)
@@ -75,7 +78,7 @@ pub fn serve(
 }
 
 impl AdminServer {
-    /// Takes no more connections, lets requests under way end, and returns when the port is free.
+    /// Stops accepting connections, lets running requests finish, and returns when the port is free.
     pub async fn stop(self) {
         self.upkeep.abort();
         self.handle.stop(true).await;
@@ -85,8 +88,8 @@ impl AdminServer {
     }
 }
 
-/// Binds the first of the host's addresses that can be. The standard listener sets `SO_REUSEADDR`, so a
-/// restart does not wait for old connections, and still refuses a port that somebody listens at.
+/// Binds the first of the host's addresses that works. The standard listener sets `SO_REUSEADDR`, so a
+/// restart does not wait for old connections, and a port with another listener is still refused.
 fn bind(key: &str, address: &Address) -> Result<TcpListener, AdminError> {
     TcpListener::bind((address.host.as_str(), address.port)).map_err(|cause| match cause.kind() {
         io::ErrorKind::AddrInUse => AdminError::InUse { key: key.to_owned(), address: address.clone() },

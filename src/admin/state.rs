@@ -1,4 +1,5 @@
-//! What the node says of itself, and what it is told as a whole.
+//! The HTTP handlers for the node and the deployment as a whole: health, readiness, metrics, status, and
+//! reading and applying the configuration.
 
 use std::sync::Arc;
 
@@ -47,22 +48,23 @@ pub struct Ready {
     pub reasons: Vec<String>,
 }
 
-/// What readiness is asked about.
+/// The query of `/readyz`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ReadyQuery {
     exclude: Option<Excluded>,
 }
 
-/// What does not count.
+/// The kinds of problems that `/readyz` can ignore.
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Excluded {
-    /// A direction may stand for a reason that another node, or a new release, does not mend.
+    /// A direction may be stopped for a reason that neither another node nor a new release would fix.
     Channels,
 }
 
-/// Everybody is told whether, and only who may look is told why not: servers, accounts and values of rows are named.
+/// Everybody learns whether the node is ready. Only a viewer gets the reasons, because they name servers,
+/// accounts and row values.
 pub(super) async fn readyz(
     request: HttpRequest,
 
@@ -94,7 +96,7 @@ pub(super) async fn status(state: web::Data<dyn AdminState>) -> HttpResponse {
     fresh(StatusCode::OK, state.status())
 }
 
-/// How a configuration is applied.
+/// The query of the routes that change the configuration.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ApplyQuery {
@@ -131,7 +133,7 @@ pub(super) async fn export(state: web::Data<dyn AdminState>) -> Result<HttpRespo
     Ok(HttpResponse::Ok().insert_header((CACHE_CONTROL, "no-store")).content_type(TOML).body(text))
 }
 
-/// Has all sites run what `edit` makes of the configuration, or says what that would change.
+/// Edits the configuration and applies it at all sites. A dry run only reports what would change.
 pub(super) async fn reconfigure(
     state: &web::Data<dyn AdminState>,
     caller: &Caller,

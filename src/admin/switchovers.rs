@@ -1,4 +1,4 @@
-//! `/v1/switchovers`: moves the applications' writes from one instance to another.
+//! The HTTP handlers for switchovers, which move the applications' writes from one instance to another.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use crate::config::Span;
 const TIMEOUT: Span = Span::secs(30);
 const FORCED_TIMEOUT: Span = Span::secs(5);
 
-/// What the routes need of the node. Nothing here waits for a switchover to finish.
+/// The node's operations that these routes need. None of them waits for a switchover to finish.
 pub trait Switchovers: Send + Sync {
     /// Returns the new switchover, or the same one if it is running or in effect already.
     fn start(&self, wanted: StartSwitchover) -> BoxFuture<'_, Result<Switchover, CommandError>>;
@@ -55,7 +55,7 @@ pub struct StartSwitchover {
 }
 
 impl StartSwitchover {
-    /// The route has refused a timeout that cannot be read.
+    /// Returns the timeout or its default. The route has already refused a timeout that cannot be parsed.
     pub fn timeout_ms(&self) -> u64 {
         let given = self.timeout.as_deref().and_then(|text| text.parse::<Span>().ok());
         let timeout = given.unwrap_or(if self.force { FORCED_TIMEOUT } else { TIMEOUT });

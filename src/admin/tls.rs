@@ -1,4 +1,5 @@
-//! TLS of admin HTTP, with the certificates that are on disk now, and who a client's certificate names.
+//! TLS for the admin address and the binlog server, with certificates that are reloaded when their files
+//! change. It also extracts the names from a client's certificate.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -20,7 +21,7 @@ use crate::config::{AdminTlsFiles, ConfigProblem};
 use crate::peer::pem;
 use crate::peer::watched::{Watched, warn_if_open};
 
-/// What the files of `[admin] tls` hold, read again when they change.
+/// A server's TLS certificate and CAs, which are reloaded when their files change.
 #[derive(Clone)]
 pub struct AdminTls {
     watched: Arc<Watched<TlsMaterial>>,
@@ -29,13 +30,13 @@ pub struct AdminTls {
 
 struct TlsMaterial {
     key: Arc<CertifiedKey>,
-    /// None: client certificates are not asked for.
+    /// `None` if client certificates are not requested.
     verifier: Option<Arc<dyn ClientCertVerifier>>,
 }
 
 impl AdminTls {
     /// # Errors
-    /// The first file that is missing or of no use.
+    /// A file is missing or invalid.
     pub fn open(files: AdminTlsFiles) -> Result<AdminTls, ConfigProblem> {
         let all = [&files.cert, &files.key].into_iter().chain(&files.ca).cloned().collect();
         let by_certificate = files.ca.is_some();
@@ -48,8 +49,8 @@ impl AdminTls {
         Ok(AdminTls { watched: Arc::new(watched), by_certificate })
     }
 
-    /// For a server that shows what the files hold at each connection. No session is resumed, as that would accept
-    /// certificates that expired or lost their authority meanwhile.
+    /// Returns a server configuration that uses the current files for each connection. Sessions are never
+    /// resumed, because that would not notice an expired certificate or a removed CA.
     pub fn server(&self) -> ServerConfig {
         let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
@@ -93,7 +94,7 @@ fn read(files: &AdminTlsFiles) -> Result<TlsMaterial, ConfigProblem> {
     let verifier = files.ca.as_ref().map(|ca| {
         let authorities = Arc::new(pem::authorities(ca)?);
         let verifier = WebPkiClientVerifier::builder_with_provider(authorities, provider);
-        // Others come with a token, and what asks for /healthz with nothing.
+        // A certificate is optional, because other clients use a token, and health checks need neither.
         verifier.allow_unauthenticated().build().map_err(|error| pem::unfit(ca, &error))
     });
     Ok(TlsMaterial { key: Arc::new(key), verifier: verifier.transpose()? })
@@ -110,7 +111,7 @@ impl ClientCertVerifier for AdminTls {
         false
     }
 
-    /// None: clients choose by themselves which certificate they show.
+    /// No CAs are named, so clients choose their certificate themselves.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -147,11 +148,11 @@ impl ClientCertVerifier for AdminTls {
     }
 }
 
-/// The names in a client's certificate, which was verified: its common name first.
+/// The names in a client's verified certificate, with the common name first.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct CertificateNames(pub Vec<String>);
 
-/// Notes for all requests of a connection whom its certificate names.
+/// Stores the names in the client's certificate for all requests of the connection.
 pub(super) fn note_certificate(connection: &dyn Any, extensions: &mut Extensions) {
     let Some(stream) = connection.downcast_ref::<TlsStream<TcpStream>>() else { return };
     let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);

@@ -1,4 +1,5 @@
-//! `/v1/verify`: has the node compare both sides of a channel, and says how far it is.
+//! The HTTP handlers for `/v1/verify`. They start, show and stop comparisons of a channel's tables, and
+//! update the lists of unverified and differing tables.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,26 +15,26 @@ use super::problem::Refusal;
 use super::state::Done;
 use super::{AdminState, CommandError, fresh, input};
 
-/// What the routes need of the node. No call waits for a comparison.
+/// The node's operations that these routes need. None of them waits for a comparison.
 pub trait Verifications: Send + Sync {
-    /// Begins to compare the channel's tables; gives the run's id.
+    /// Starts comparing the channel's tables, and returns the run's id.
     ///
     /// # Errors
-    /// There is no such channel, or another run is under way: there is one at a time.
+    /// There is no such channel, or another comparison is running.
     fn start(&self, channel: &str) -> Result<u64, CommandError>;
-    /// The last runs, the newest first.
+    /// Returns the recent runs, newest first.
     fn runs(&self) -> Vec<Run>;
-    /// Ends a run before its time.
+    /// Stops a run.
     ///
     /// # Errors
-    /// There is none with this id, or it has ended.
+    /// There is no run with this id, or it has ended.
     fn stop(&self, id: u64) -> Result<(), CommandError>;
-    /// Clears the marks of unverified and differing tables without a comparison; returns how many there were.
+    /// Clears the marks of unverified and differing tables without a comparison, and returns their number.
     ///
     /// # Errors
-    /// There is none, or an instance of the channel cannot be reached.
+    /// There are none, or an instance of the channel cannot be reached.
     fn dismiss(&self, marks: Dismissal) -> BoxFuture<'_, Result<u64, CommandError>>;
-    /// Has the status show what a comparison outside the nodes has found.
+    /// Adds the results of a comparison that ran outside the nodes to the status.
     ///
     /// # Errors
     /// There is no such channel.
@@ -252,7 +253,7 @@ pub(super) async fn stop(
     Ok(fresh(StatusCode::OK, Done { done: true }))
 }
 
-/// The node was started anew, or many runs came after it.
+/// Returns the error for an unknown id. A node forgets runs when it restarts, and keeps only the last few.
 pub fn no_such_run(id: u64) -> CommandError {
     CommandError::NotFound(format!(
         "this node has no verify run {id}; GET /v1/verify lists its recent comparisons"

@@ -1,4 +1,5 @@
-//! The position of an instance, and waiting until another instance has its changes.
+//! The HTTP handlers that return an instance's current position, and that wait until another instance has
+//! applied its changes.
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use crate::config::Span;
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// What the routes need of the node. The instances can be at any site.
+/// The node's operations that these routes need. The instances can be at any site.
 pub trait Waits: Send + Sync {
     /// A position that covers everything that the instance has committed until now.
     fn current_position(&self, instance: String) -> BoxFuture<'_, Result<FeedPosition, WaitError>>;
@@ -29,7 +30,7 @@ pub trait Waits: Send + Sync {
 pub struct WaitOrder {
     pub from: String,
     pub to: String,
-    /// None: all channels.
+    /// `None` means all channels.
     pub channel: Option<String>,
     pub up_to: WaitPoint,
     pub timeout: Duration,
@@ -48,7 +49,7 @@ pub enum WaitError {
     /// Waiting longer does not help.
     #[error(transparent)]
     Refused(#[from] CommandError),
-    /// It says what was still missing.
+    /// The text says what was still missing.
     #[error("{0}")]
     TimedOut(String),
 }
@@ -125,7 +126,7 @@ fn invalid(parameter: &'static str) -> impl Fn(String) -> Refusal {
 }
 
 /// # Errors
-/// Here and below: what is wrong with the text.
+/// The text is not a position. Like those of the two parsers below, the error says what is expected.
 pub fn parse_position(text: &str) -> Result<FeedPosition, String> {
     text.trim().parse().map_err(|_| {
         "it is not a position; use the output of weft instance position, or the position of a feed line, unchanged"

@@ -1,8 +1,8 @@
-//! The web console: the files that a browser gets at `/`.
+//! Serves the files of the web console at `/`.
 //!
-//! They are part of the program and as they are written: plain HTML, CSS and JavaScript modules, no build step and
-//! nothing from elsewhere. There is no data in them, so they need no credentials; all that the console shows and does
-//! goes through the same routes as everything else.
+//! They are compiled into the program unchanged: plain HTML, CSS and JavaScript modules, with no build step
+//! and no external resources. They contain no data, so they need no credentials. The console gets its data
+//! from the same routes as any other client.
 
 use actix_web::http::StatusCode;
 use actix_web::http::header::{CACHE_CONTROL, ETAG, HeaderName, IF_NONE_MATCH};
@@ -11,8 +11,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::problem::{Refusal, not_served};
 
-/// Rows from databases are shown here, and they may hold anything: nothing but the console's own files is run, loaded
-/// or asked, text never becomes markup, and no other page can frame this one.
+/// The content security policy. The console shows database rows, which may contain anything. So it may run,
+/// load and request only its own files, text never becomes markup, and no other page can frame it.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
                       require-trusted-types-for 'script'; trusted-types 'none'";
@@ -91,7 +91,7 @@ pub(super) async fn file(request: HttpRequest, name: web::Path<String>) -> Resul
     }
 }
 
-/// A browser asks each time whether the file is still the same, so that a new release is never mixed with an old one.
+/// Browsers must revalidate the file each time, so that they never mix the files of two releases.
 fn answer(request: &HttpRequest, asset: &Asset) -> HttpResponse {
     let tag = format!("\"{:016x}\"", xxh3_64(asset.text.as_bytes()));
     let known = request.headers().get(IF_NONE_MATCH).is_some_and(|value| value.as_bytes() == tag.as_bytes());
@@ -111,7 +111,7 @@ fn answer(request: &HttpRequest, asset: &Asset) -> HttpResponse {
 mod tests {
     use super::*;
 
-    /// What is named in another file is asked for with its name, and answered only if it is in the list.
+    /// A file that another one refers to is served only if it is in the list of assets.
     #[test]
     fn every_file_that_the_console_asks_for_is_served() {
         for asset in ASSETS {

@@ -1,4 +1,4 @@
-//! The routes of home maps.
+//! The entries of the HTTP route table for home maps.
 
 use actix_web::web;
 
@@ -7,7 +7,7 @@ use super::{Served, get, post};
 use crate::admin::homes::{self, HomeMap, KeyHome, MisroutedList, MoveBody, MoveResult};
 use crate::config::Role::{Operator, Reader, Viewer};
 
-/// Routers read the maps, so every token may.
+/// Every token may read the maps, because routers need them.
 pub(super) fn routes() -> Vec<Served> {
     vec![
         get("/v1/homes", Reader, || web::to(homes::list), "List the home maps as this site knows them")

@@ -1,4 +1,4 @@
-//! The routes of the last day, of tables and of machines.
+//! The entries of the HTTP route table for the history, table statistics and the resources of nodes.
 
 use actix_web::web;
 
@@ -8,7 +8,7 @@ use crate::admin::insights::{self, ChannelTables, InstanceTables, LogLines, Node
 use crate::config::Role::{Admin, Viewer};
 use crate::history::report::HistoryReport;
 
-/// Only an admin sees what reaches beyond the channels: other tables, and a log, which may have rows of any.
+/// Only an admin may see tables outside the channels, or a log, which may contain rows of any table.
 pub(super) fn routes() -> Vec<Served> {
     vec![
         get("/v1/history", Viewer, || web::to(insights::history), "Get this node's history of the last day")

@@ -1,4 +1,4 @@
-//! The OpenAPI document, made of the table of routes and of the types that they take and answer with.
+//! Builds the OpenAPI document from the route table, and from the types of the requests and responses.
 
 use std::collections::BTreeMap;
 
@@ -16,14 +16,14 @@ use utoipa::openapi::{
 use super::{Served, routes};
 use crate::admin::problem::{PROBLEM_JSON, Problem};
 
-/// Name of the way in which callers show who they are.
+/// The name of the security scheme.
 const TOKEN: &str = "token";
 
-/// What goes over the line, and how it is described.
+/// The media type and schema of a request or response body.
 pub(super) struct BodyShape {
     media: &'static str,
     schema: RefOr<Schema>,
-    /// All that it refers to, by name.
+    /// The schemas that it refers to, by name.
     parts: Vec<(String, RefOr<Schema>)>,
 }
 
@@ -44,7 +44,7 @@ impl BodyShape {
         BodyShape { media, schema: RefOr::T(text()), parts: Vec::new() }
     }
 
-    /// An object that somebody else describes.
+    /// A JSON object whose schema is defined elsewhere.
     pub fn foreign() -> BodyShape {
         let schema = RefOr::T(Schema::Object(Object::new()));
         BodyShape { media: "application/json", schema, parts: Vec::new() }
@@ -126,12 +126,12 @@ fn method(name: &str) -> HttpMethod {
     }
 }
 
-/// Names of what stands for a part of the path.
+/// Returns the names of the path's parameters.
 fn in_braces(path: &str) -> impl Iterator<Item = &str> {
     path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'))
 }
 
-/// What programs that are made of the document call the operation, such as `put_v1_channels_name`.
+/// Returns the operation's name for generated clients, such as `put_v1_channels_name`.
 fn operation_id(method: &str, path: &str) -> String {
     let words = path.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     words.fold(method.to_ascii_lowercase(), |all, word| format!("{all}_{word}"))

@@ -1,4 +1,4 @@
-//! The routes of held tables and of migrations.
+//! The entries of the HTTP route table for held tables and migrations.
 
 use actix_web::web;
 

@@ -1,4 +1,4 @@
-//! The routes of switchovers.
+//! The entries of the HTTP route table for switchovers.
 
 use actix_web::web;
 

@@ -1,4 +1,4 @@
-//! The routes of positions and waiting.
+//! The entries of the HTTP route table that return a position, or wait until an instance has applied one.
 
 use actix_web::web;
 
