@@ -1,4 +1,5 @@
-//! The referee actor: which keys are in hand.
+//! The conflict resolver's actor. It polls the conflict log for open conflicts, and starts one task for each
+//! key that is not being resolved yet.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -18,12 +19,12 @@ use crate::caught::{Panicked, caught};
 use crate::ports::TargetError;
 use crate::task;
 
-/// How often the docket is looked at.
+/// How often the conflict log is polled.
 const TICK: Duration = Duration::from_millis(250);
-/// Cases of one channel that are taken in hand at a time.
+/// The maximum number of keys that one poll takes for each channel.
 const CASES_MAX: usize = 64;
 
-/// Rows that a referee holds at a time, each in a session of its own.
+/// The maximum number of rows that a resolver locks at a time. Each needs its own session.
 pub const SESSIONS_MAX: usize = 4;
 
 pub struct Referee;
@@ -32,9 +33,9 @@ pub struct RefereeState {
     args: Arc<RefereeArgs>,
     listing: bool,
     in_hand: HashSet<KeyHash>,
-    /// Of cases whose last hearing closed nothing.
+    /// The webhook's replies for the cases whose last attempt closed nothing.
     answers: HashMap<KeyHash, Answers>,
-    /// The last trouble with the instance, told once.
+    /// The last error from the instance, which has been logged.
     trouble: Option<TargetError>,
 }
 
@@ -72,7 +73,8 @@ impl Actor for Referee {
         Ok(())
     }
 
-    /// Whoever serves the instance next tells what waits there. What was said here last would go on waiting for ever.
+    /// Resets the backlog metrics, which would otherwise show waiting conflicts for ever. The next node that
+    /// serves the instance reports them.
     async fn post_stop(
         &self,
         _myself: ActorRef<RefereeMessage>,
@@ -106,7 +108,8 @@ impl RefereeState {
             Ok((cases, backlog)) => {
                 self.trouble = None;
                 self.args.metrics.backlog(backlog);
-                // Answers of a case that is no longer listed go: someone else closed it.
+                // Drop the replies for cases that are no longer listed, because something else has closed
+                // them.
                 let mut answers = std::mem::take(&mut self.answers);
                 for case in cases {
                     if self.in_hand.insert(case.key) {
@@ -129,7 +132,7 @@ impl RefereeState {
         self.answers.insert(key, answers);
     }
 
-    /// What stays wrong is met again at every tick, and told once.
+    /// Logs an error once, although a lasting one recurs at every tick.
     fn tell(&mut self, error: TargetError) {
         if self.trouble.as_ref() != Some(&error) {
             tracing::warn!(instance = self.args.instance, %error,

@@ -1,4 +1,4 @@
-//! What a referee is started with.
+//! The arguments of the conflict resolver's actor, including the rule of each channel.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
@@ -10,17 +10,17 @@ use super::metrics::RefereeMetrics;
 use super::ports::{Arbiter, Docket, HomeRules};
 use crate::binlog::ledger::SharedLedger;
 
-/// What a referee is made with.
+/// The arguments of the resolver for one instance.
 pub struct RefereeArgs {
     /// Full name of the instance that decides.
     pub instance: String,
     pub docket: Arc<dyn Docket>,
-    /// Of the same instance.
+    /// The ledger of the same instance.
     pub ledger: Arc<SharedLedger>,
     /// By channel.
     pub rules: BTreeMap<String, ChannelRule>,
     pub metrics: RefereeMetrics,
-    /// As many rows are held at a time.
+    /// Limits how many rows are locked at a time.
     pub sessions: Semaphore,
     pub homes: LateHomeRules,
 }
@@ -32,16 +32,16 @@ pub type LateHomeRules = Arc<OnceLock<Weak<dyn HomeRules>>>;
 #[derive(Clone)]
 pub struct ChannelRule {
     pub rule: Rule,
-    /// Some: the rule asks a user's program.
+    /// Set if the rule asks a webhook.
     pub asking: Option<Asking>,
 }
 
-/// How a user's program is asked.
+/// How a channel's webhook is called.
 #[derive(Clone)]
 pub struct Asking {
     pub arbiter: Arc<dyn Arbiter>,
-    /// Tries after the first.
+    /// The number of attempts after the first.
     pub retries: u32,
-    /// As many questions at a time.
+    /// Limits the number of concurrent requests.
     pub permits: Arc<Semaphore>,
 }

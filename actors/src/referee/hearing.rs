@@ -1,4 +1,5 @@
-//! One hearing: from holding the row to the commit that closes its conflicts.
+//! One attempt to resolve the open conflicts of a key: lock the row, wait for the ledger, decide, and commit
+//! the result.
 
 use std::sync::Weak;
 use std::time::Duration;
@@ -16,32 +17,32 @@ use crate::binlog::ledger::SharedLedger;
 use crate::pace::Backoff;
 use crate::ports::TargetError;
 
-/// How long the ledger may take to pass the binlog's position while the row is held.
+/// How long the ledger may take to pass the binlog position while the row is locked.
 pub(super) const FENCE_TIMEOUT: Duration = Duration::from_millis(500);
-/// Questions of one hearing: more contests than this are left for the next one.
+/// The maximum number of webhook requests in one attempt. Further contests are left for the next attempt.
 const QUESTIONS_MAX: usize = 16;
 
-/// How a hearing ended.
+/// How an attempt ended.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Heard {
-    /// These are closed and committed.
+    /// These conflicts are closed, and that is committed.
     Closed(Vec<Close>),
-    /// Something is not there yet: hear it again.
+    /// Something is still missing, so the case must be tried again.
     Later,
 }
 
-/// Hears a case. What the user's program said stays in `answers`, for the next hearing if this one closes
-/// nothing: to ask may take a person's minute, or have effects of its own.
+/// Tries to resolve a case. The webhook's replies stay in `answers` for the next attempt if this one closes
+/// nothing, because a request may take a person's time or have side effects.
 ///
 /// # Errors
-/// The instance could not serve; the case stays open, or its commit was not acknowledged.
+/// The instance has failed. The case stays open, or its commit was not acknowledged.
 pub async fn hear_case(
     args: &RefereeArgs,
     case: &OpenCase,
     answers: &mut Answers,
 ) -> Result<Heard, TargetError> {
     let last_write_wins = ChannelRule { rule: Rule::Pure(PureRule::LastWriteWins), asking: None };
-    // A channel whose rule was taken away: what holds is what last-write-wins did.
+    // If the channel's rule was removed, the outcome of last-write-wins stays.
     let channel = args.rules.get(&case.channel).unwrap_or(&last_write_wins);
     // Under the rule `home`: the newest record for which the writers' maps were fetched, and the ranks that they gave.
     let mut ranked: Option<(Option<u64>, Rule)> = None;
@@ -85,7 +86,8 @@ pub async fn hear_case(
     Ok(Heard::Later)
 }
 
-/// What is known of a row that is held, and its version. The ledger has passed the hold's position.
+/// The case of a locked row, and the row's newest version. The ledger must have passed the position of the
+/// lock.
 pub(super) async fn facts_of(
     ledger: &SharedLedger,
     key: KeyHash,
@@ -96,7 +98,7 @@ pub(super) async fn facts_of(
     Ok((Case::new(key, entries, held.row(), &*ledger), ledger.newest(&key)))
 }
 
-/// Writes, looks once more, and commits.
+/// Writes the resolution, checks the ledger once more, and commits.
 async fn settle(
     args: &RefereeArgs,
     case: &OpenCase,
@@ -115,10 +117,10 @@ async fn settle(
     Ok(if is_done { Heard::Closed(ruled.closes) } else { Heard::Later })
 }
 
-/// Commits what was written; false: someone changed the row meanwhile, and nothing was written.
+/// Commits the writes. Returns false, and rolls back, if the row may have changed in the meantime.
 ///
-/// A row that was not there cannot be held wholly: someone may have come and gone since, or have
-/// deleted it once more. Now that it is written, looking once more is enough.
+/// A missing row cannot be fully locked. Another session may have inserted and deleted it since, or deleted
+/// it once more. Now that it is written, one more check of the ledger is enough.
 pub(super) async fn commit_unless_changed(
     ledger: &SharedLedger,
     key: &KeyHash,
@@ -137,7 +139,7 @@ pub(super) async fn commit_unless_changed(
     Ok(true)
 }
 
-/// Asks as often as the channel says.
+/// Calls the webhook, with as many retries as the channel allows.
 async fn ask(args: &RefereeArgs, channel: &ChannelRule, case: &OpenCase, contest: &Contest) -> WebhookAnswer {
     let Some(asking) = &channel.asking else { return WebhookAnswer::Nothing };
     let _permit = asking.permits.acquire().await;

@@ -1,4 +1,4 @@
-//! What may be said to a referee, and by whom.
+//! The messages that the conflict resolver's actor receives from its timer and its tasks.
 
 use weft_core::filter::referee::Answers;
 use weft_core::key_hash::KeyHash;
@@ -7,12 +7,12 @@ use crate::ports::TargetError;
 use crate::referee::hearing::Heard;
 use crate::referee::ports::{Backlog, OpenCase};
 
-/// Messages to a referee.
+/// A message to the resolver.
 pub enum RefereeMessage {
-    /// From the referee's own timer: look what is open.
+    /// From the timer: poll for open conflicts.
     Tick,
-    /// From the referee's own task: what is open, and how much that is together.
+    /// From the polling task: the open cases and the total backlog.
     Listed(Result<(Vec<OpenCase>, Backlog), TargetError>),
-    /// From the task of a hearing: it ended, with these answers of the user's program so far.
+    /// From the task of one attempt: its result, with the webhook's replies so far.
     Heard(KeyHash, Answers, Result<Heard, TargetError>),
 }

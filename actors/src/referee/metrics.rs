@@ -1,4 +1,4 @@
-//! The metrics of one referee.
+//! The metrics of one instance's conflict resolver: rulings, open conflicts and webhook failures.
 
 use std::time::Duration;
 
@@ -11,20 +11,20 @@ use crate::referee::ports::{ArbiterError, Backlog};
 const FAILURES: [ArbiterError; 4] =
     [ArbiterError::Timeout, ArbiterError::Unreachable, ArbiterError::Status, ArbiterError::BadAnswer];
 
-/// Labels of one referee.
+/// The resolver's metrics for one instance.
 #[derive(Debug, Clone)]
 pub struct RefereeMetrics {
     /// Full name of the instance.
     database: String,
-    /// What was shown last.
+    /// The backlog that was reported last.
     shown: Board<Backlog>,
 }
 
 impl RefereeMetrics {
-    /// `asking`: the channels whose rule asks a user's program.
+    /// `asking` lists the channels whose rule asks a webhook.
     pub fn new<'a>(database: &str, asking: impl Iterator<Item = &'a str>) -> RefereeMetrics {
         let metrics = RefereeMetrics { database: database.to_owned(), shown: Board::default() };
-        // A counter that is there only once it counted hides its first step.
+        // Start the counters at zero, because Prometheus would not see the first increase of a new one.
         for ruling in Ruling::GIVEN {
             metrics.rulings(ruling).increment(0);
         }
@@ -54,7 +54,7 @@ impl RefereeMetrics {
         closes.iter().for_each(|close| self.rulings(close.ruling).increment(1));
     }
 
-    /// Nobody looks at the open conflicts, and so long has passed: they grow older.
+    /// Adds this time to the age of the open conflicts, while nothing polls them.
     pub fn unheard(&self, after: Duration) {
         let Backlog { open, oldest_age } = self.shown.get();
         let oldest_age = if open > 0 { oldest_age + after } else { oldest_age };

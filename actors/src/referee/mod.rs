@@ -1,10 +1,10 @@
-//! The referee of an instance that decides conflicts by rules: takes the open ones of one key after the
-//! other, holds the row, and carries out what `weft_core::filter::referee` decides.
+//! The conflict resolver of a deciding instance. It takes the open conflicts key by key, locks each row, and
+//! carries out what `weft_core::filter::referee` decides.
 //!
-//! [`actor`] knows which keys are in hand, [`hearing`] hears one, each in a task of its own: a user's
-//! program that is slow to answer holds up nothing but its own conflicts. Nothing is kept in memory
-//! that the instance does not have: after a crash an open conflict is found again, and asked again.
-//! [`replay`] does the same for an operator who wants the other row.
+//! [`actor`] tracks which keys are being resolved. Each attempt runs in its own task, so a slow webhook
+//! delays only its own conflicts. All state is in the database, so after a crash an open conflict is found
+//! again and its webhook is asked again. [`replay`] restores a losing row in the same way, at an operator's
+//! request.
 
 pub mod actor;
 pub mod args;

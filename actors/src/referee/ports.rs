@@ -1,4 +1,5 @@
-//! What a referee needs of the world, as traits.
+//! The traits through which the conflict resolver reaches the conflict log, the rows, the home maps and the
+//! webhook.
 
 use std::time::Duration;
 
@@ -12,21 +13,22 @@ use crate::ports::TargetError;
 
 /// The open conflicts at an instance that decides them.
 pub trait Docket: Send + Sync {
-    /// Keys with open conflicts, those of the oldest first, at most `cases_max` of each channel.
+    /// The keys with open conflicts, the oldest first, and at most `cases_max` for each channel.
     fn open(&self, cases_max: usize) -> BoxFuture<'_, Result<Vec<OpenCase>, TargetError>>;
     /// How many conflicts are open, and for how long.
     fn backlog(&self) -> BoxFuture<'_, Result<Backlog, TargetError>>;
-    /// The key of a conflict on record, be it open or not; None: it is not there, or its rows were not kept.
+    /// The key of a recorded conflict, whether it is open or not. Returns `None` if there is no such record,
+    /// or if its rows were not stored.
     fn recorded(&self, id: u64) -> BoxFuture<'_, Result<Option<OpenCase>, TargetError>>;
-    /// Begins a transaction that holds the key's row, be it there or not.
+    /// Begins a transaction that locks the key's row, whether the row exists or not.
     fn hold<'a>(&'a self, case: &'a OpenCase) -> BoxFuture<'a, Result<Box<dyn RowHold>, TargetError>>;
 }
 
-/// The open conflicts of an instance together.
+/// A summary of an instance's open conflicts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Backlog {
     pub open: u64,
-    /// Of the one that was recorded first, by the instance's clock; zero where none is open.
+    /// The age of the oldest one, by the instance's clock. It is zero if none is open.
     pub oldest_age: Duration,
 }
 
@@ -34,39 +36,41 @@ pub struct Backlog {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OpenCase {
     pub key: KeyHash,
-    /// The channel of the oldest open one, or of the one that was asked for.
+    /// The channel of the oldest open conflict, or of the conflict that was requested.
     pub channel: String,
     pub table: TableName,
     /// Names and SQL literals of the primary key.
     pub row_key: Vec<(String, String)>,
 }
 
-/// A transaction that holds the row of a case. Dropped without [`RowHold::commit`], it is rolled back.
+/// A transaction that has locked the row of a case. It is rolled back if it is dropped without
+/// [`RowHold::commit`].
 pub trait RowHold: Send {
-    /// The table is as it was when the conflicts were recorded, as far as finding the row goes.
+    /// Whether the table can still find the row by the key that was recorded.
     fn fits(&self) -> bool;
-    /// The server whose row it is: positions are of its binlog.
+    /// The id of the server that has the row. Positions refer to its binlog.
     fn server_id(&self) -> u32;
-    /// The binlog's position once the row was held: what the ledger must have passed to be asked.
+    /// The binlog position just after the row was locked. The ledger must have passed it before it is
+    /// consulted.
     fn position(&self) -> LogPosition;
     /// The binlog's position now.
     fn position_now(&mut self) -> BoxFuture<'_, Result<LogPosition, TargetError>>;
     /// The records of the key, by rising id: all open ones and the newest of the others.
     fn entries(&mut self) -> BoxFuture<'_, Result<Vec<Entry>, TargetError>>;
-    /// The row; None: there is none.
+    /// The row, or `None` if it does not exist.
     fn row(&self) -> Option<Row>;
-    /// Writes the row that the ruling names and closes the conflicts, which [`RowHold::entries`] gave; where the row cannot be written,
-    /// says why, and has changed nothing.
+    /// Writes the row that the resolution names, and closes its conflicts, which must be from
+    /// [`RowHold::entries`]. If the row cannot be written, this returns the reason and changes nothing.
     fn write<'a>(&'a mut self, ruled: &'a Ruled) -> BoxFuture<'a, Result<Result<(), Why>, TargetError>>;
     fn commit(self: Box<Self>) -> BoxFuture<'static, Result<(), TargetError>>;
-    /// Releases the row; nothing was changed.
+    /// Unlocks the row without changing anything.
     fn release(self: Box<Self>) -> BoxFuture<'static, ()>;
 }
 
 /// Ranks the sites for the rule `home`.
 pub trait HomeRules: Send + Sync {
-    /// Fetches the maps of the writers in the case, and returns the rule for its row. `instance` is the one that decides.
-    /// Returns `None` if a map cannot be fetched now, so that the case is heard again.
+    /// Fetches the maps of the writers in the case, and returns the rule for its row. `instance` is the one
+    /// that decides. Returns `None` if a map cannot be fetched now, so that the case is tried again later.
     fn rule<'a>(
         &'a self,
         instance: &'a str,
@@ -75,9 +79,9 @@ pub trait HomeRules: Send + Sync {
     ) -> BoxFuture<'a, Option<PureRule>>;
 }
 
-/// Asks the user's program who wins.
+/// Asks the user's webhook which row wins.
 pub trait Arbiter: Send + Sync {
-    /// One try.
+    /// Makes one attempt.
     fn ask<'a>(
         &'a self,
         case: &'a OpenCase,
@@ -85,8 +89,8 @@ pub trait Arbiter: Send + Sync {
     ) -> BoxFuture<'a, Result<Winner, ArbiterError>>;
 }
 
-/// Why a try brought no answer. All are tried again. None has an address in it: there may be a
-/// password in one.
+/// Why an attempt brought no usable reply. Every kind is retried. None of them includes the URL, which may
+/// contain a password.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum ArbiterError {
     #[error("the webhook did not respond in time")]

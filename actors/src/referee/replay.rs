@@ -1,7 +1,7 @@
-//! Writes the row that lost a conflict, because an operator wants it.
+//! Restores the row that lost a conflict, at an operator's request.
 //!
-//! It is done as a referee does it: an ordinary change of the instance, which is newer than everything known of its
-//! key, and so wins at all sites.
+//! Like a write of the conflict resolver, this is an ordinary local change. It is newer than every known
+//! version of its key, so it wins at all sites.
 
 use weft_core::filter::referee::{Objection, Why};
 
@@ -10,10 +10,11 @@ use super::ports::Docket;
 use crate::binlog::ledger::SharedLedger;
 use crate::ports::TargetError;
 
-/// How often the row is held anew where the binlog was not read as far yet.
+/// How often the row is locked again if capture is behind or the row is being changed.
 const TRIES_MAX: usize = 4;
 
-/// Why the other row was not written. Nothing was changed then, unless the target did not acknowledge the commit.
+/// Why the losing row was not restored. Nothing has changed, unless the target failed to acknowledge the
+/// commit.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum ReplayError {
     #[error(transparent)]

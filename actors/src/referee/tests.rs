@@ -1,4 +1,5 @@
-//! The life of a referee, over dockets that it does not get done with.
+//! Tests of the conflict resolver's actor, against mock conflict logs whose conflicts cannot be closed at
+//! once.
 
 use std::collections::BTreeMap;
 use std::iter;
@@ -52,7 +53,7 @@ impl Docket for Waiting {
     }
 }
 
-/// Another node serves the instance from then on, and this one lives: the conflict waited here for ever.
+/// After another node took over the instance, this node's metric showed the conflict as waiting for ever.
 #[tokio::test(start_paused = true)]
 async fn a_conflict_does_not_wait_at_a_referee_that_has_ended() {
     let recorder = PrometheusBuilder::new().build_recorder();
@@ -93,7 +94,7 @@ fn case() -> OpenCase {
     }
 }
 
-/// One conflict has this ruling until its row can be written, which the first `refusals` hearings cannot.
+/// A log with one conflict that has this ruling. The first `refusals` attempts cannot write its row.
 #[derive(Clone)]
 struct Crowded {
     ruling: Ruling,
@@ -197,7 +198,7 @@ fn ledger_of(newest: &[(KeyHash, Version)]) -> Arc<SharedLedger> {
     ledger
 }
 
-/// How often the conflict is heard, and how often a program is asked about it.
+/// Counts the attempts at the conflict, and the requests to the webhook.
 async fn hearings_and_questions(ledger: Arc<SharedLedger>, refusals: usize) -> (usize, usize) {
     let program = Arc::new(Program::default());
     let hearings = Arc::new(AtomicUsize::new(0));
@@ -226,7 +227,8 @@ async fn a_program_is_not_asked_again_when_its_answer_could_not_be_written_at_on
     assert_eq!(hearings_and_questions(ledger, 4).await, (5, 1), "to ask, thrice in vain, and once for good");
 }
 
-/// Another site has written the winner's row again: as an application might, and as an answer that keeps a value.
+/// Two ledgers in which another site has written the winner's row again: once as an application, and once as
+/// a compensating write.
 fn written_and_answered() -> [Arc<SharedLedger>; 2] {
     let (won, again) = (change(20, 1).version, change(20, 3).version);
     [ledger_of(&[(KEY, again)]), ledger_of(&[(KEY, again), (answered(KEY, again.origin), won)])]

@@ -1,6 +1,9 @@
-//! The decision: one incoming change against what the ledger knows of its key.
+//! Last-write-wins: decides whether an incoming change is applied, by comparing its version with the ledger's
+//! version of its key.
 //!
-//! With `l` the target's newest version of the key, `v` the incoming version and `b` its base:
+//! In the table, `l` is the target's newest version of the key and `v` is the incoming version. `b` is its
+//! *base*, which is the version that it overwrote at its origin. The *horizon* is the time before which the
+//! ledger has forgotten versions.
 //!
 //! | rule | `l` | `v` to `l` | `b` | action | conflict |
 //! |---|---|---|---|---|---|
@@ -8,23 +11,24 @@
 //! | last-write-wins | none, `v` an eviction below the horizon | | any | skip | no |
 //! | | none, else `v` below the horizon | | any | refuse | no |
 //! | | none | | any | apply | no |
-//! | | known | equal | `v` | apply: goes on with its own transaction | no |
+//! | | known | equal | `v` | apply: continues its own transaction | no |
 //! | | known | equal | not `v` | skip: a repeat | no |
 //! | | known | greater | `l` | apply | no |
-//! | | known | greater | `v` | apply: goes on with its own transaction | no |
+//! | | known | greater | `v` | apply: continues its own transaction | no |
 //! | | known | greater | else | apply | incoming won |
 //! | | known | smaller | any | skip | local won |
 //!
-//! Why a row may be its own base: all rows of a transaction share one version, so the second change
-//! of one key has the first's version as its base. Whether the first was applied a moment ago in the
-//! same batch (the ledger does not show it yet) or in a batch before (it does), the second has to
-//! follow it; where the first was beaten, the second is too, as their versions are equal.
-//! Why an old eviction is skipped: whoever decides one gives it a version above every horizon, and
-//! sends it to every site. But every site that applies it sends it on too, and may apply it late: the
-//! link from there was cut for longer than the conflict window. A horizon has risen over an eviction
-//! only where it has come by on the direct way before.
-//! A whole transaction that comes again ends in the same state, so going on with it is harmless; the
-//! plan leaves it out where it is large, or capture had a gap.
+//! A change can be its own base, because all rows of a transaction share one version. The second change of a
+//! key must follow the first, whether that was applied in the same batch, which the ledger does not show yet,
+//! or in an earlier one. If the first one lost, so does the second, because their versions are equal.
+//!
+//! An old eviction is skipped. The site that decides an eviction gives it a version above every horizon, and
+//! sends it to every site. But each site that applies it forwards it too, and may do so late if its link was
+//! down for longer than the conflict window. A horizon passes an eviction only after that has arrived by the
+//! direct route.
+//!
+//! A whole transaction that arrives again ends in the same state, so continuing it is harmless. The plan
+//! still skips it if it is large, or if capture had a gap.
 
 use crate::filter::verdict::Verdict;
 use crate::ledger::LedgerView;
@@ -39,7 +43,7 @@ pub enum ConflictRule {
     /// The greater version wins.
     #[default]
     LastWriteWins,
-    /// Everything is applied: for one-way channels.
+    /// Every change is applied. One-way channels use this.
     None,
 }
 
@@ -48,11 +52,12 @@ pub enum ConflictRule {
 pub enum Action {
     Apply,
     Skip,
-    /// Older than the ledger's horizon and its key unknown: nobody can say any more what it met.
+    /// The change is older than the ledger's horizon and its key is unknown, so a conflict can no longer be
+    /// detected.
     RefuseTooOld,
 }
 
-/// What to do with a change, and whether it met another one.
+/// What to do with a change, and whether it conflicts with another one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Decision {
     pub action: Action,
@@ -94,9 +99,9 @@ pub fn decide(
     Decision { action: Action::Apply, conflict: met_another.then_some(Verdict::IncomingWon) }
 }
 
-/// The decisions for a row: for its key and, where the change moved the row, for its old key. The
-/// two are decided apart: one row may have lost while the other won, and then the change becomes an
-/// insert of the new key or a delete of the old one.
+/// The decisions for a row's key and, if the change gave it a new key, for its old one. They are made
+/// separately. If only one of them wins, the change becomes an insert of the new key or a delete of the old
+/// one.
 pub fn decide_row(
     rule: ConflictRule,
     row: &RowStamp,

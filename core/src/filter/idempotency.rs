@@ -1,15 +1,16 @@
-//! Is a pulled change already applied?
+//! Tests whether a pulled change has been applied already.
 //!
-//! A commit may have been acknowledged to nobody, so a channel pulls from the watermark again after
-//! every recovery and skips what the marks say is applied, and what an operator skipped.
+//! The acknowledgement of a commit can be lost. After every recovery, a direction therefore pulls again from
+//! its watermark. It skips the changes that the marks show as applied, and those that an operator has
+//! skipped.
 
 use crate::mark::runs::AppliedSet;
 use crate::scn::Scn;
 
-/// Whether the whole transaction (`row` 0) or the row is applied.
+/// Whether the row, or the whole transaction if `row` is 0, has been applied.
 ///
-/// Where a channel changed from `row` to another consistency between two lives, a transaction of which
-/// only some rows are applied is new: with versions, its applied rows are repeats that change nothing.
+/// If a channel's consistency was changed from `row` between two recoveries, a partly applied transaction
+/// counts as new. In a channel with versions, its applied rows are then repeats that change nothing.
 pub fn is_applied(applied: &AppliedSet, scn: Scn) -> bool {
     applied.contains(scn)
 }

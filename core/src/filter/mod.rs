@@ -1,7 +1,12 @@
-//! The filter stage: what of a change is wanted, is it already applied, and if not, who wins? Pure
-//! functions: [`transform`] as a delivery arrives, then a shard's chain of filters in this order:
-//! [`idempotency`], [`decide`], [`unique`]. What the other rules than last-write-wins say is decided
-//! behind the commit, by the [`referee`].
+//! Pure functions that decide what happens to each incoming change.
+//!
+//! | Module | Question |
+//! |---|---|
+//! | [`transform`] | Which rows and values does the target get, and under which names? |
+//! | [`idempotency`] | Has the change been applied already? |
+//! | [`decide`] | Does it win against the target's row by last-write-wins? |
+//! | [`unique`] | Which row is evicted if two need the same value in a unique key? |
+//! | [`referee`] | After the commit, does another conflict rule want the row that lost? |
 
 pub mod decide;
 pub mod idempotency;

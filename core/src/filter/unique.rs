@@ -1,12 +1,12 @@
-//! Two different rows that want one value of a unique secondary key.
+//! Decides between two different rows that need the same value in a secondary unique key.
 //!
-//! The row with the greater version keeps the value; the other one is evicted: it is deleted
-//! wherever it is, and its key gets its own version with `removed` set, which beats the change that
-//! brought the row in and nothing newer (but see [`contest`] on old rows). Both outcomes are the same at every site, whichever of the
-//! rows was there first, because they look at nothing but the two versions.
+//! The row with the greater version keeps the value. The other one is *evicted*: it is deleted at all sites,
+//! and its key gets its own version with `removed` set. That version beats the change that wrote the row, but
+//! nothing newer (see [`contest`] for old rows). The outcome depends only on the two versions, so it is the
+//! same at every site, whichever row arrived first.
 //!
-//! Only states that were committed together contend: see [`settle`]. A value that a row had for a
-//! moment within its transaction, or within a batch, is none that anybody could have met.
+//! Only committed states of rows compete (see [`settle`]). A value that a row had only temporarily, within
+//! its transaction or within a batch, was never visible to anyone.
 
 use std::cmp::Reverse;
 
@@ -15,7 +15,7 @@ use crate::key_hash::KeyHash;
 use crate::time::Micros;
 use crate::version::Version;
 
-/// Who has to go.
+/// Which of two rows is evicted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UniqueContest {
     /// The incoming row takes the value; the holder is deleted and named in the mark with this
@@ -27,7 +27,7 @@ pub enum UniqueContest {
 }
 
 impl UniqueContest {
-    /// As the conflict log calls it.
+    /// The verdict for the conflict log.
     pub const fn verdict(self) -> Verdict {
         match self {
             UniqueContest::EvictHolder(_) => Verdict::LocalEvicted,
@@ -36,17 +36,17 @@ impl UniqueContest {
     }
 }
 
-/// Decides between the incoming row and the present holder of the value, a *different* row.
+/// Decides between the incoming row and a *different* row that now holds the value.
 ///
-/// `holder` is the ledger's newest version of the holder's key; None: not changed since the horizon,
-/// so older than anything that comes in. Two rows of one transaction have equal versions, as may two
-/// of one instance in one microsecond: then the greater key hash keeps the value, the same
-/// everywhere.
+/// `holder` has the ledger's newest version of the holder's key. `None` means that the row has not changed
+/// since the horizon, so it is older than any incoming change. Two rows have equal versions if they are from
+/// one transaction, or from one instance in the same microsecond. The row with the greater key hash then
+/// keeps the value at every site.
 ///
-/// `floor` is a time that no site's horizon has reached: the last heartbeat less half the conflict
-/// window. An eviction is a new change of a row that may be old; with a version below a horizon it
-/// would be refused there. So it is given `floor` as its time where the row's own is older still,
-/// and then beats what else was done to that row in the older half of the window.
+/// `floor` is a time that no site's horizon has reached: the last heartbeat minus half the conflict window.
+/// An eviction is a new change of a row that may be old, and a site would refuse a version below its horizon.
+/// If the row's own time is earlier, the eviction therefore gets the time `floor`. It then beats any other
+/// change of that row in the older half of the window.
 pub fn contest(
     incoming: (KeyHash, Version),
     holder: (KeyHash, Option<Version>),
@@ -63,26 +63,27 @@ pub fn contest(
     }
 }
 
-/// A row that is to hold unique values: its key and version; None: not changed since the horizon.
+/// The key and version of a row that claims unique values. The version is `None` if the row has not changed
+/// since the horizon.
 pub type Claimant = (KeyHash, Option<Version>);
 
-/// A row that has to go.
+/// A row that is evicted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Loser {
-    /// Both by index into the claimants.
+    /// The indexes of this row and of the one that it loses to, among the claimants.
     pub row: usize,
     pub to: usize,
     /// The version that it is evicted with.
     pub version: Version,
 }
 
-/// Settles who stays of rows of which some want one value: `rivals` are the pairs that do, by index. The
-/// strongest row comes first, and one that has to go itself evicts nobody.
+/// Decides which rows are evicted. `rivals` are the pairs of indexes of rows that need the same value. Newer
+/// rows are decided first, and a row that is evicted itself evicts no other.
 pub fn settle(claimants: &[Claimant], rivals: &[(usize, usize)], floor: Micros) -> Vec<Loser> {
     let strength = |row: usize| (claimants[row].1, claimants[row].0);
     let mut by_strength: Vec<(usize, usize)> =
         rivals.iter().map(|&(a, b)| if strength(a) < strength(b) { (a, b) } else { (b, a) }).collect();
-    // By the weaker row from the strongest on; and of its rivals the strongest first.
+    // Sort by the weaker row and then by its rival, the strongest first in both cases.
     by_strength.sort_by_key(|&(weaker, stronger)| Reverse((strength(weaker), strength(stronger))));
     let mut losers: Vec<Loser> = Vec::new();
     let mut gone = vec![false; claimants.len()];

@@ -1,6 +1,6 @@
-//! How a change that met another was decided.
+//! The kinds of outcome that the conflict log and the metrics record for a conflict.
 
-/// How a change that met another was decided.
+/// How a conflict was decided when the change was applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Verdict {
     /// The incoming change has the greater version.
@@ -11,11 +11,12 @@ pub enum Verdict {
     IncomingEvicted,
     /// The local holder of the unique key was evicted.
     LocalEvicted,
-    /// Both count: the row is made of the two.
+    /// The row was merged from both changes.
     Merged,
     /// Another site wrote the row while this one deleted its parent, and the delete has cascaded to it.
     ParentDeleted,
-    /// The incoming delete or key change was undone, because a row here that it cannot cascade to refers to its row.
+    /// The incoming delete or key change was undone, because a row of the target refers to its row and the
+    /// change cannot cascade to it.
     Restricted,
 }
 

@@ -1,4 +1,8 @@
-//! The open conflicts of one key, and what follows from them.
+//! Decides the open conflicts of one key. A *case* is that key's records in the conflict log, together with
+//! the current row and what the ledger knows about it.
+//!
+//! The result says which conflicts are closed, and whether a row that lost by last-write-wins is written
+//! again.
 
 mod answered;
 mod line;
@@ -16,35 +20,37 @@ use crate::scn::Scn;
 use crate::stamp::OVERTURNED;
 use crate::version::Version;
 
-/// How long a conflict waits, in microseconds, for a change that its incoming change was made upon and
-/// that comes here by another channel. Without it nobody can tell whether there is a conflict at all, so the
-/// last write stays then: open conflicts would keep the others of their channel from being heard.
+/// How long a conflict waits, in microseconds, for the base of its incoming change to arrive through another
+/// channel.
+///
+/// Without that base it is unknown whether there is a conflict at all. After this time the last write stays,
+/// because open conflicts would delay the others of their channel.
 pub const BASE_WAIT_US: u64 = 60_000_000;
 
-/// One conflict on record.
+/// One record of the conflict log.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Entry {
-    /// Rises along the decisions of one key.
+    /// The ids of one key's records rise in the order in which they were decided.
     pub id: u64,
-    /// Of the incoming change.
+    /// The SCN of the incoming change.
     pub scn: Scn,
     /// Microseconds since it was recorded.
     pub age_us: u64,
     pub incoming: ConflictingRow,
-    /// What the incoming change was made upon.
+    /// The version that the incoming change overwrote at its origin.
     pub base: Option<Version>,
     pub local: ConflictingRow,
-    /// By last-write-wins: `IncomingWon` or `LocalWon`.
+    /// The outcome by last-write-wins: `IncomingWon` or `LocalWon`.
     pub verdict: Verdict,
     pub ruling: Ruling,
-    /// With `Overturned`: the change whose row was written again.
+    /// If the ruling is `Overturned`, the change whose row was written again.
     pub stands_for: Option<Version>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct ConflictingRow {
     pub version: Version,
-    /// None: deleted.
+    /// `None` if the row was deleted.
     pub row: Option<Row>,
 }
 
@@ -72,18 +78,18 @@ pub enum Ruling {
     /// The channel has no rule but last-write-wins, or the rule does not apply.
     None,
     Open,
-    /// The rule, or the lack of a true conflict, leaves what last-write-wins did.
+    /// The outcome of last-write-wins stays, because the rule agrees or there was no real conflict.
     Upheld,
     /// The row that lost was written again.
     Overturned,
-    /// Another change of the row, or another conflict of it, made the question void.
+    /// Another change or conflict of the row has made this one irrelevant.
     Superseded,
-    /// The rule wants the other row, and it cannot be written.
+    /// The rule prefers the other row, but that cannot be written.
     Abandoned,
 }
 
 impl Ruling {
-    /// All that are ever given, in the order of the metrics.
+    /// The rulings that close a conflict, in the order of the metrics.
     pub const GIVEN: [Ruling; 4] =
         [Ruling::Upheld, Ruling::Overturned, Ruling::Superseded, Ruling::Abandoned];
 
@@ -106,49 +112,53 @@ impl Ruling {
     }
 }
 
-/// All that is on record of one key, and what is in the table, read while the row is held.
+/// All records of one key and its current row, read while the row is locked.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Case {
-    /// By rising id; closed ones too, as far back as they are kept.
+    /// In the order of their ids. Closed conflicts are included as far back as they are kept.
     pub entries: Vec<Entry>,
-    /// The ledger's newest version of the key, or what that [`stands_for`]; None: not changed within the conflict window.
+    /// The ledger's newest version of the key, or the change which that [`stands_for`]. It is `None` if the
+    /// row has not changed within the conflict window.
     pub newest: Option<Version>,
-    /// The version with which a verdict wrote the row last; None: none did within the conflict window.
+    /// The version of the last resolver write to the row, or `None` if there was none within the conflict
+    /// window.
     pub last_verdict: Option<Version>,
-    /// Those of the versions here that are verdicts, each with the change whose row it wrote. The ledger forgets one with its change.
+    /// Maps those versions of this case that are resolver writes to the changes whose rows they wrote. The
+    /// ledger forgets an entry together with its change.
     pub verdicts: BTreeMap<Version, Version>,
-    /// Of each instance that the entries name, up to which version its changes are [overwritten](super::overwritten_by).
+    /// For each instance in the records, the version up to which its changes are
+    /// [overwritten](super::overwritten_by).
     pub overwritten: Vec<Version>,
-    /// The row; None: there is none.
+    /// The row in the table, or `None` if there is none.
     pub row: Option<Row>,
 }
 
-/// What a webhook said of a contest.
+/// A webhook's reply about one contest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WebhookAnswer {
     Winner(Winner),
-    /// Nothing that could be used, however often it was asked.
+    /// No attempt brought a usable reply.
     Nothing,
 }
 
-/// By entry: against which standing version it was asked, and what came back.
+/// For each record id, the version of the current winner when the webhook was asked, and its reply.
 pub type Answers = BTreeMap<u64, (Version, WebhookAnswer)>;
 
 /// What to do with a case.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Hearing {
-    /// A change that is needed to judge is still on its way.
+    /// A change that the decision needs is still in transit.
     Wait,
-    /// Release the row, ask who wins, and come back with the answer.
+    /// Unlock the row, ask the webhook, and decide again with its reply.
     Ask(Box<Contest>),
-    /// Write and close, in one transaction.
+    /// Write the row and close the conflicts, in one transaction.
     Ruled(Ruled),
 }
 
-/// The end of a case.
+/// The resolution of a case.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Ruled {
-    /// The entry whose losing row is written; None: the table stays as it is.
+    /// The record whose losing row is written, or `None` if the table stays as it is.
     pub write: Option<u64>,
     pub closes: Vec<Close>,
 }
@@ -158,12 +168,12 @@ pub struct Close {
     pub entry: u64,
     pub ruling: Ruling,
     pub why: Why,
-    /// With `Overturned`: the change whose row is written.
+    /// If the ruling is `Overturned`, the change whose row is written.
     pub stands_for: Option<Version>,
 }
 
 impl Ruled {
-    /// Closes all that is open in the same way, and writes nothing.
+    /// Closes all open conflicts in the same way, and writes nothing.
     pub fn all(entries: &[Entry], ruling: Ruling, why: Why) -> Ruled {
         Ruled::of(entries.iter().filter(|entry| entry.is_open()), ruling, why)
     }
@@ -173,7 +183,8 @@ impl Ruled {
         Ruled { write: None, closes: entries.into_iter().map(close).collect() }
     }
 
-    /// The same, where the row could not be written: the table stays as last-write-wins left it.
+    /// This resolution for the case that the row could not be written. The table stays as last-write-wins
+    /// left it.
     pub fn abandoned(&self, why: Why) -> Ruled {
         let close = |close: &Close| match close.ruling {
             Ruling::Overturned => Close { ruling: Ruling::Abandoned, why, stands_for: None, ..*close },
@@ -183,8 +194,9 @@ impl Ruled {
     }
 }
 
-/// Whether a conflict is one for the rule: two changes of applications at different places. Evictions
-/// stay decided by version, and of one place's changes the later one has seen the earlier: it loses only to an answer.
+/// Whether the resolver must decide a conflict, which is so if applications at different sites made the two
+/// changes. Evictions are always decided by version. Of two changes from one site, the later has seen the
+/// earlier, and can lose only to a compensating write.
 pub fn opens(verdict: Verdict, incoming: Version, local: Option<Version>) -> bool {
     let (winner, loser) = match (verdict, local) {
         (Verdict::IncomingWon, Some(local)) => (incoming, local),
@@ -194,17 +206,18 @@ pub fn opens(verdict: Verdict, incoming: Version, local: Option<Version>) -> boo
     !winner.removed && !loser.removed && (winner.origin != loser.origin || winner <= loser)
 }
 
-/// Hears the case: what the rule makes of everything that is known.
+/// Decides a case by the rule, from everything that is known.
 ///
-/// `answers` are the webhook's, given since the case was first heard. A contest that changed after
-/// its answer is not asked again: then the newer change stands.
+/// `answers` are the webhook's replies since the first attempt at this case. The webhook is not asked again
+/// about a contest that has changed since its reply. The newer change stays in that case.
 pub fn hear(case: &Case, rule: &Rule, answers: &Answers) -> Hearing {
     let open: Vec<&Entry> = case.entries.iter().filter(|entry| case.is_due(entry)).collect();
     let Some(last) = open.last() else { return Hearing::Ruled(Ruled::default()) };
     let void = |why| Hearing::Ruled(Ruled::of(open.iter().copied(), Ruling::Superseded, why));
     let Some(newest) = case.newest else { return void(Why::Expired) };
     let left = if last.is_repeat() { newest } else { last.winner().version };
-    // A later change from where the standing one came goes on with its line, and saw no more than it.
+    // A later change from the winner's own site only continues the winner's history, and has seen no more
+    // than the winner had.
     if newest.removed || newest < left || newest.origin != left.origin {
         return void(Why::NewerChange);
     }
@@ -215,7 +228,7 @@ pub fn hear(case: &Case, rule: &Rule, answers: &Answers) -> Hearing {
 }
 
 impl Case {
-    /// Of a row that is held. The ledger has passed the hold's position.
+    /// The case of a locked row. The ledger must have passed the binlog position at which the row was locked.
     pub fn new(key: KeyHash, entries: Vec<Entry>, row: Option<Row>, ledger: &dyn LedgerView) -> Case {
         let sides = entries.iter().flat_map(|entry| [entry.incoming.version, entry.local.version]);
         let origins: BTreeSet<_> = sides.clone().map(|version| version.origin).collect();
@@ -234,18 +247,19 @@ impl Case {
         }
     }
 
-    /// The base of what came in, if that may not have come before it.
+    /// The base of the incoming change, if the change may have overtaken it.
     fn overtaken(&self, entry: &Entry) -> Option<Version> {
         let base = entry.base.filter(|base| *base != entry.incoming.version || entry.is_of_answer())?;
         (base > entry.local.version || self.may_follow_verdict(base, entry)).then_some(base)
     }
 
-    /// The incoming change was made upon one that has not come here, by its own channel.
+    /// Whether the incoming change is based on one that has not yet arrived through its own channel.
     fn lacks_base(&self, entry: &Entry) -> bool {
         self.overtaken(entry).is_some_and(|base| !self.has_come(base))
     }
 
-    /// It is open, or was closed for want of a change that has now come. Of a site's changes that lost, the last stands for all.
+    /// Whether the conflict must be decided now: it is open, or it was closed for lack of a change that has
+    /// now arrived. Of one site's losing changes, the last represents all.
     fn is_due(&self, entry: &Entry) -> bool {
         let gets_base = |early: &Entry| {
             let mut come = self.entries.iter().filter(|other| other.is_open() && !other.is_of_answer());
@@ -323,7 +337,7 @@ impl Case {
             if winner == Winner::Challenger {
                 standing = challenger.clone();
                 ruling = Ruling::Overturned;
-                // Only the last row is written: what was to be written before has lost to it.
+                // Only the last winner is written. An earlier one has lost to it.
                 if let Some(before) = written.replace(ruled.closes.len()) {
                     let before: &mut Close = &mut ruled.closes[before];
                     (before.ruling, before.stands_for) = (Ruling::Superseded, None);
@@ -333,7 +347,7 @@ impl Case {
             let stands_for = (ruling == Ruling::Overturned).then_some(challenger.stands_for);
             ruled.closes.push(Close { entry: entry.id, ruling, why, stands_for });
         }
-        // An answer has jumped, and the rule wants its change after all.
+        // A compensating write has beaten a later change, and the rule prefers its original change anyway.
         let is_there = standing.stands_for == in_table.stands_for && self.follows(&in_table, &standing);
         if let Some(close) = written.filter(|_| is_there).map(|at| &mut ruled.closes[at]) {
             (close.ruling, close.stands_for, ruled.write) = (Ruling::Upheld, None, None);
@@ -342,7 +356,7 @@ impl Case {
     }
 }
 
-/// None: the webhook was not asked yet.
+/// Returns `None` if the webhook has not been asked yet.
 fn judge_by(rule: &Rule, contest: &Contest, answers: &Answers) -> Option<(Winner, Why)> {
     match rule {
         Rule::Pure(rule) => Some(rule.judge(contest)),

@@ -1,5 +1,5 @@
-//! How two values of one column compare, given as the server prints them: numbers by value, dates and
-//! times in time.
+//! Compares two values for the conflict rule `column`. The values are text, as the server prints them.
+//! Numbers are compared by value, and dates and times chronologically.
 
 use std::cmp::Ordering;
 
@@ -28,7 +28,7 @@ pub fn is_comparable(column_type: &str) -> bool {
     TYPES.contains(&name.to_ascii_lowercase().as_str())
 }
 
-/// Compares two values of one column. None: they are no such values.
+/// Compares two values of one column. Returns `None` if they are neither numbers nor times.
 pub(super) fn compare(a: &str, b: &str) -> Option<Ordering> {
     if let (Some(a), Some(b)) = (ComparableTime::parse(a), ComparableTime::parse(b)) {
         return Some(a.cmp(&b));
@@ -97,7 +97,7 @@ impl PartialOrd for ComparableNumber<'_> {
 struct ComparableTime {
     /// Year, month and day as one number; 0 where there is no date.
     date: u32,
-    /// Negative for spans before zero.
+    /// This is negative for a negative `TIME`.
     micros: i64,
 }
 

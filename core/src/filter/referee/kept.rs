@@ -1,7 +1,9 @@
-//! Whether a row that was kept as SQL still means what it did.
+//! Checks whether a row that the conflict log stores as SQL literals can still be written after its table was
+//! altered.
 //!
-//! A literal is for a column of one type. Another reads it in its own way, and without an error: the number of a label as
-//! that of another, a moment in another zone, a UUID as sixteen characters. And a name may have gone to another column.
+//! A literal is meant for a column of one type. Another type may read it differently without an error: a
+//! label's number as another label, a time in another zone, or a UUID as sixteen characters. A name may also
+//! belong to another column by now.
 
 use std::collections::BTreeMap;
 
@@ -12,15 +14,15 @@ use crate::catalog::{Column, TableVersion, is_same_column};
 use crate::ddl::lineage::Lineage;
 use crate::scn::Scn;
 
-/// A row's literals by column name; None: NULL. Generated columns are left out.
+/// A row's literals by column name, without generated columns. `None` means NULL.
 pub type Literals = BTreeMap<String, Option<String>>;
 
-/// The columns that a kept row is for, and the others that its table had then.
+/// The columns that the table had when a row was stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeptColumns {
-    /// By name.
+    /// The type of each column, by its name.
     types: BTreeMap<String, String>,
-    /// A column that got its name later is none of them.
+    /// A column that got its name after this SCN is a different column.
     named_at: Scn,
 }
 
@@ -30,13 +32,15 @@ impl KeptColumns {
         KeptColumns { types, named_at: lineage.last_named_at() }
     }
 
-    /// The literal under this name is for a column like that one.
+    /// Notes that the literal under this name is for a column of this type.
     pub fn set(&mut self, name: &str, column: &Column) {
         self.types.insert(name.to_owned(), type_of(column).to_owned());
     }
 
-    /// Whether the table as it is now holds each value as it was, or refuses it. Columns that went took their values along,
-    /// unless another came: that may be the same one. The lineage lacks what was not logged.
+    /// Whether the present table would store each value unchanged, or refuse it with an error.
+    ///
+    /// The values of dropped columns are left out, unless a column was added too. That may be the same column
+    /// under a new name, because the lineage lacks unlogged statements.
     pub fn fit(&self, row: &Literals, now: &TableVersion, lineage: &Lineage) -> bool {
         let is_new = |column: &Column| {
             lineage.named_at(&column.name) > self.named_at
@@ -62,7 +66,8 @@ fn type_of(column: &Column) -> &str {
     column.column_type.as_deref().unwrap_or_default()
 }
 
-/// A strict server refuses what is out of range or too long, but for spaces at the end of a text.
+/// Whether a literal for the type `then` means the same in the type `now`. A strict server refuses values
+/// that are out of range or too long, except for trailing spaces.
 fn reads_alike(then: &str, now: &str) -> bool {
     if then == now {
         return true;

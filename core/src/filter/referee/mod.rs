@@ -1,26 +1,27 @@
-//! The referee: decides conflicts by the rules that need more than two versions.
+//! The conflict resolver, which decides conflicts under the rules `column`, `site-priority`, `home` and
+//! `webhook`.
 //!
-//! Everywhere, at once, last-write-wins holds. At one instance of those that share a table, the
-//! deciding one, each conflict is also put on record as *open*, in the transaction that applied it.
-//! Behind it the referee takes the open conflicts of one key, holds its row, and asks [`case::hear`].
-//! Where the rule wants the row that last-write-wins skipped, that row is written as an ordinary
-//! local change of the deciding instance: it is stamped above everything known of the key, so it wins
-//! everywhere, and by last-write-wins alone.
+//! Every site first applies changes by last-write-wins. One of the instances that share a table is the
+//! deciding one. It also records each conflict as *open*, in the transaction that applied the change.
+//! Afterwards, the resolver takes the open conflicts of one key, locks the row, and calls [`case::hear`]. If
+//! the rule prefers the row that lost by last-write-wins, the resolver writes that row as an ordinary local
+//! change. This *resolver write* (a "verdict" in the code) gets a version above all known versions of the
+//! key, so it wins everywhere by last-write-wins alone.
 //!
-//! Why this ends: a verdict is a local change of the deciding instance and never comes in there, so
-//! that it opens nothing; each one closes at least the conflict that it was given for. So there are
-//! never more verdicts than conflicts between changes of applications.
+//! The process always ends. A resolver write never arrives at the deciding instance, so it opens no conflict
+//! there, and each one closes at least one conflict. There are therefore never more resolver writes than
+//! conflicts between applications' changes.
 //!
-//! | file | what |
+//! | File | Contents |
 //! |---|---|
-//! | `case` | the open conflicts of one key, and what follows from them |
-//! | `case::answered` | records of rows that a site wrote again to keep a value |
-//! | `case::line` | which change is a successor of which |
-//! | `kept` | whether a row that was kept as SQL still means what it did |
-//! | `overwritten` | which changes no rule is to bring back |
-//! | `replay` | an operator wants the other row |
-//! | `rule` | the rules that need nothing but both rows and their versions |
-//! | `column` | how two values of a user's column compare |
+//! | `case` | The decision about the open conflicts of one key. |
+//! | `case::answered` | Conflicts that involve compensating writes. |
+//! | `case::line` | Which change is a successor of which. |
+//! | `kept` | Whether a row that was stored as SQL literals still fits its table. |
+//! | `overwritten` | Which changes no rule may restore. |
+//! | `replay` | Restoring the losing row at an operator's request. |
+//! | `rule` | The rules that need only the two rows and their versions. |
+//! | `column` | The comparison of two values for the rule `column`. |
 
 pub mod case;
 mod column;
@@ -40,5 +41,5 @@ pub use replay::Objection;
 pub use rule::{Claim, Contest, PureRule, Rule, Winner};
 pub use why::Why;
 
-/// A row as texts by column name; None: NULL.
+/// A row as text values by column name. `None` means NULL.
 pub type Row = std::collections::BTreeMap<String, Option<String>>;

@@ -1,13 +1,15 @@
-//! Changes that no rule is to bring back, as someone has changed the row who had them before him.
+//! Tracks the changes that no conflict rule may restore, because a writer who had seen them has changed the
+//! row since.
 //!
-//! The records cannot tell. A change leaves none if it meets nothing, or what it was made upon. Yet its base may be still on the way
-//! from a third site, and an earlier change of its site may wait for its hearing. So the deciding instance's marks have the ledger
-//! keep, for each origin, up to which version that is so.
+//! The conflict log cannot show this, because a change without a conflict leaves no record. Yet its base may
+//! still be in transit from a third site, and an earlier change of its own site may be waiting for the
+//! resolver. The deciding instance's marks therefore tell the ledger, for each origin, up to which version a
+//! row's changes are overwritten.
 
 use crate::version::Version;
 
-/// The base of a change that meets `local`; None: the change tells nothing new, as it only goes on from its own site's last one,
-/// comes again, or is an eviction.
+/// The base of a change that finds the version `local`. Returns `None` if the change shows nothing new,
+/// because it only follows its own site's last change, is a repeat, or is an eviction.
 pub fn made_upon(incoming: Version, base: Option<Version>, local: Option<Version>) -> Option<Version> {
     let goes_on = |base: Version| base == incoming || Some(base) == local && base.origin == incoming.origin;
     base.filter(|base| !goes_on(*base) && !incoming.removed && local != Some(incoming))

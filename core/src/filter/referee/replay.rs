@@ -1,9 +1,9 @@
-//! An operator wants the row that lost a conflict.
+//! Decides whether the row that lost a conflict may be restored at an operator's request.
 
 use super::case::{Case, Close, Ruled, Ruling};
 use crate::filter::referee::why::Why;
 
-/// Why the other row is not written.
+/// Why the losing row is not restored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Objection {
     #[error("this conflict is no longer in the conflict log; check the newer conflicts of the row")]
@@ -19,10 +19,11 @@ pub enum Objection {
 }
 
 impl Case {
-    /// Writes the row that lost conflict `id`, provided that the one that won is still what the table has.
+    /// The resolution that restores the row which lost conflict `id`, provided that the table still has the
+    /// row that won.
     ///
     /// # Errors
-    /// Why it stays as it is.
+    /// The row must stay as it is.
     pub fn replay(&self, id: u64) -> Result<Ruled, Objection> {
         let entry = self.entries.iter().find(|entry| entry.id == id).ok_or(Objection::Gone)?;
         match entry.ruling {
@@ -32,7 +33,7 @@ impl Case {
         }
         let stands = match self.newest {
             Some(newest) => newest == entry.winner().version,
-            // Not changed within the conflict window; what is there tells the rest.
+            // The row has not changed within the conflict window, so its values must decide.
             None => self.row == entry.winner().row,
         };
         if !stands {

@@ -1,4 +1,5 @@
-//! The rules that need nothing but both rows and their versions.
+//! The conflict rules, and the comparison of two rows under those that need only the rows and their versions:
+//! `column`, `site-priority` and `home`.
 
 use std::collections::BTreeMap;
 
@@ -8,11 +9,11 @@ use crate::instance::InstanceId;
 use crate::scn::Scn;
 use crate::version::Version;
 
-/// By what a referee decides.
+/// The rule by which the resolver decides a channel's conflicts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Rule {
     Pure(PureRule),
-    /// A program of the user's says who wins; where it does not, `fallback` does.
+    /// A user's program chooses the winner. If it fails, `fallback` decides.
     Webhook {
         fallback: PureRule,
     },
@@ -21,42 +22,44 @@ pub enum Rule {
 /// A rule that is a function of both rows and their versions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PureRule {
-    /// What holds anyway: the greater version.
+    /// The greater version wins, so nothing changes.
     LastWriteWins,
-    /// The greater value of this column. A row that has none (NULL, no such column, deleted) loses to
-    /// one that has; of equals the greater version wins.
+    /// The greater value in this column wins. A row without a value (NULL, no such column, or deleted) loses
+    /// to one that has a value. With equal values, the greater version wins.
     Column(String),
-    /// The row whose origin has the lower rank; of equals the greater version. An instance that is not
-    /// named comes last.
+    /// The row whose origin has the lower rank wins. With equal ranks, the greater version wins. An instance
+    /// that is not listed ranks last.
     SitePriority(BTreeMap<InstanceId, u32>),
-    /// The same, with the ranks of the row's bucket in a home map.
+    /// Like `SitePriority`, with the ranks of the row's bucket in a home map.
     Home(BTreeMap<InstanceId, u32>),
 }
 
-/// One side of a contest.
+/// One of the two rows in a contest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Claim {
-    /// As the ledger has it.
+    /// The version in the ledger.
     pub version: Version,
-    /// The change whose row it is: another one than `version` where a verdict wrote it again.
+    /// The change that first wrote this row. It differs from `version` if the resolver has written the row
+    /// again.
     pub stands_for: Version,
-    /// Rises along the changes that one transaction makes of the row, which share their version: the record in which this one came
-    /// in and lost. None: it was applied, and so came before all of those. The greatest: an answer brought it, which has the last.
+    /// Orders the changes that one transaction made to the row, which share a version. It is the id of the
+    /// record in which this change arrived and lost. `None` means that it was applied, and so preceded all
+    /// those. `u64::MAX` means that a compensating write brought it, which has the last state.
     pub lost_in: Option<u64>,
-    /// None: deleted.
+    /// `None` if the row was deleted.
     pub row: Option<Row>,
 }
 
-/// Two rows of one key, one of which must go.
+/// Two rows with the same key, of which the rule must choose one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Contest {
     /// The record in which the challenger lost.
     pub entry: u64,
-    /// Of the change that came in there.
+    /// The SCN of that record's incoming change.
     pub scn: Scn,
-    /// The challenger came in there; else it was there already.
+    /// The challenger was that record's incoming row, and not its local one.
     pub challenger_came_in: bool,
-    /// What is in the table by last-write-wins.
+    /// The current winner, which is at first the row that last-write-wins left in the table.
     pub standing: Claim,
     pub challenger: Claim,
 }
@@ -68,7 +71,7 @@ pub enum Winner {
 }
 
 impl PureRule {
-    /// Who wins, and by what.
+    /// Returns the winner and the reason.
     pub(super) fn judge(&self, contest: &Contest) -> (Winner, Why) {
         let (standing, challenger) = (&contest.standing, &contest.challenger);
         let order = match self {

@@ -1,6 +1,6 @@
-//! By what a conflict was decided.
+//! The reasons that the conflict resolver stores with its rulings in `weft.conflict`.
 
-/// By what a ruling was given.
+/// The reason for a ruling.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Why {
     LastWriteWins,
@@ -8,25 +8,25 @@ pub enum Why {
     SitePriority,
     Home,
     Webhook,
-    /// The webhook gave no answer that could be used; by the fallback.
+    /// The webhook gave no usable reply, so the fallback rule decided.
     Fallback,
     /// The rule makes no difference between the two.
     Equal,
     /// Both rows are the same.
     SameRow,
-    /// One of the changes was made upon the other.
+    /// One of the changes was based on the other.
     Followed,
-    /// The incoming change was made upon one that has not come. The conflict is heard again when it does.
+    /// The incoming change is based on one that has not arrived. The conflict is decided again when it does.
     BaseMissing,
-    /// A newer change came before the verdict.
+    /// A newer change arrived before the conflict was decided.
     NewerChange,
     /// The conflict is older than the conflict window.
     Expired,
-    /// A row with one of its unique values is there by now.
+    /// Another row now has one of the losing row's unique values.
     DuplicateKey,
-    /// The table has another shape by now.
+    /// The table has been altered, and the losing row no longer fits.
     DoesNotFit,
-    /// An operator wanted the other row.
+    /// An operator has restored the losing row.
     Operator,
 }
 

@@ -1,4 +1,5 @@
-//! What transforms mean for [cascading foreign keys](crate::cascade).
+//! Finds transforms that prevent a target or a feed from repeating the [cascades](crate::cascade) of a
+//! foreign key. It also translates a foreign key to the target's names.
 
 use super::{TableTransform, Transforms};
 use crate::cascade::{CascadeKey, ReferentialAction};
@@ -59,7 +60,8 @@ impl Transforms {
         CascadeKey { child, columns, parent, parent_columns, ..key.clone() }
     }
 
-    /// The key has the source's names, and the receiver gets its child table. None: nothing is in the way.
+    /// What prevents repeating this key's cascades, if anything does. The key has the source's names, and the
+    /// receiver gets its child table.
     pub fn obstacle_to(&self, key: &CascadeKey, has_parent: bool) -> Option<CascadeObstacle> {
         if !has_parent {
             return Some(CascadeObstacle::ParentExcluded);

@@ -1,4 +1,4 @@
-//! A literal made ready to be compared with the values of one column, as the server compares them.
+//! Compares a column's values with a literal from a `where` condition, exactly as the server would.
 
 use std::cmp::Ordering;
 
@@ -42,7 +42,7 @@ pub enum NotComparable {
 pub(super) enum Comparand {
     Number(ExactDecimal),
     Double(f64),
-    /// Weights of a text in the column's collation.
+    /// The collation key of a string in the column's collation.
     Weights(Vec<u8>),
     Bytes(Vec<u8>),
     /// Year, month, day, hour, minute, second, microsecond.
@@ -60,7 +60,7 @@ pub(super) struct ExactDecimal {
 }
 
 impl ExactDecimal {
-    /// Of an optional minus, digits, and perhaps a point with digits.
+    /// Parses an optional minus sign, digits, and an optional fraction.
     fn new(text: &str) -> ExactDecimal {
         let (sign, digits) = text.strip_prefix('-').map_or((false, text), |digits| (true, digits));
         let (whole, decimals) = digits.split_once('.').unwrap_or((digits, ""));
@@ -93,7 +93,8 @@ impl PartialOrd for ExactDecimal {
 }
 
 impl Comparand {
-    /// `None`: NULL, which compares with nothing. `ordered`: it is compared by more than equality.
+    /// Returns `None` for NULL, which compares with nothing. `ordered` means that the operator is not just a
+    /// test for equality.
     pub fn new(
         column: &Column,
         literal: &Literal,
@@ -136,7 +137,7 @@ impl Comparand {
         }))
     }
 
-    /// How the value stands to the literal; None: it is NULL.
+    /// Compares the value with the literal. Returns `None` if the value is NULL.
     ///
     /// # Errors
     /// The value cannot be read.
@@ -179,7 +180,7 @@ impl ComparisonKind {
             YEAR => ComparisonKind::Year,
             DATE | NEWDATE | DATETIME | DATETIME2 => ComparisonKind::Moment,
             TIME | TIME2 => ComparisonKind::Span,
-            // UUID and INET columns travel as binary strings, and are none.
+            // UUID and INET columns are logged as binary strings, but do not compare like those.
             STRING if column.collation == BINARY && !told.starts_with("binary") => {
                 return Err(NotComparable::Type);
             }
@@ -201,7 +202,7 @@ impl ComparisonKind {
     }
 }
 
-/// The literal's weights, if the bytes of the text are the same in the column's character set.
+/// The literal's collation key, provided that the text has the same bytes in the column's character set.
 fn weights(id: u16, text: &str) -> Result<Vec<u8>, NotComparable> {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b" -_.,:".contains(&byte);
     let taken = match charset::of_collation(id).unwrap_or_default() {
@@ -242,7 +243,7 @@ fn double(value: &Value<'_>) -> Option<f64> {
 fn text_of<'a>(column: &'a Column, value: &Value<'a>) -> Option<&'a [u8]> {
     match *value {
         Value::Bytes(bytes) if column.type_code == STRING => {
-            // The spaces behind a CHAR are not part of it, whatever its collation.
+            // The trailing spaces of a CHAR are not part of its value, whatever its collation.
             let end = bytes.iter().rposition(|byte| *byte != b' ').map_or(0, |last| last + 1);
             Some(&bytes[..end])
         }
@@ -311,7 +312,7 @@ fn fraction(text: &str) -> Option<(&str, u32)> {
     valid.then(|| format!("{digits:0<6}").parse().ok().map(|micros| (whole, micros)))?
 }
 
-/// Three numbers of so many digits each.
+/// Parses three numbers with exactly these numbers of digits.
 fn fields(text: &str, between: char, lengths: [usize; 3]) -> Option<[u32; 3]> {
     let mut out = [0; 3];
     let mut parts = text.split(between);

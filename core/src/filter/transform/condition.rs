@@ -1,18 +1,18 @@
-//! A predicate tied to a table version: evaluated over decoded values as the server would.
+//! Evaluates a transform's `where` condition on the decoded rows of one table version, as the server would.
 //!
-//! Only comparisons whose result is known to be the server's own are taken; every other one is refused
-//! by name when the predicate meets the table:
+//! Only comparisons that are known to give the server's result are accepted. Any other is refused, with the
+//! column's name, when the condition is bound to the table.
 //!
 //! | column | compared with | how |
 //! |---|---|---|
 //! | integers, DECIMAL | numbers | exactly |
 //! | FLOAT, DOUBLE | numbers | as doubles |
 //! | YEAR | whole numbers from 1000 to 9999 | by value |
-//! | CHAR, VARCHAR, TEXT, ENUM | text, by `=`, `<>`, IN | by the collation's weights |
+//! | CHAR, VARCHAR, TEXT, ENUM | text, by `=`, `<>`, IN | by collation key |
 //! | BINARY, VARBINARY, BLOB | text | the bytes of its UTF-8 |
 //! | DATE, DATETIME | `'YYYY-MM-DD'`, `'YYYY-MM-DD HH:MM:SS[.ffffff]'` | field by field |
-//! | TIME | `'[-]HH:MM:SS[.ffffff]'` | by its length |
-//! | every one | NULL | unknown |
+//! | TIME | `'[-]HH:MM:SS[.ffffff]'` | as a duration |
+//! | any | NULL | unknown |
 
 use std::cmp::Ordering;
 
@@ -41,17 +41,17 @@ enum Node {
     Any(Vec<Node>),
     Not(Box<Node>),
     IsNull(usize),
-    /// `None`: compared with NULL.
+    /// The literal is `None` if it is NULL.
     Compare(usize, ComparisonOperator, Option<Comparand>),
-    /// Whether there is a NULL in the list, and the others.
+    /// The column, whether the list has a NULL, and the list's other values.
     In(usize, bool, Vec<Comparand>),
 }
 
 impl RowPredicate {
-    /// Ties the predicate to a table.
+    /// Binds the predicate to a table.
     ///
     /// # Errors
-    /// A column is not there, or cannot be compared exactly.
+    /// A column does not exist, or cannot be compared exactly.
     pub fn new(expr: &Expr, table: &TableVersion) -> Result<RowPredicate, ConditionError> {
         node(expr, table).map(RowPredicate)
     }
@@ -65,7 +65,7 @@ impl RowPredicate {
     }
 }
 
-/// The place of the column with this name: as the servers do, without regard to case.
+/// The index of the column with this name. Like the server, this ignores case.
 pub(super) fn find_column(table: &TableVersion, name: &str) -> Option<usize> {
     table.columns.iter().position(|column| column.name.to_lowercase() == name.to_lowercase())
 }

@@ -1,3 +1,5 @@
+//! Tests that `where` conditions give the server's results, and that inexact comparisons are refused.
+
 use super::*;
 use crate::binlog::image::{DATE, DATETIME2, DOUBLE, FLOAT, LONG, LONGLONG, STRING, TIMESTAMP2, VARCHAR};
 use crate::binlog::testing::column;

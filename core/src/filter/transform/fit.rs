@@ -1,4 +1,5 @@
-//! A transform tied to one version of the source's table.
+//! Binds a transform to one version of the source's table. This checks the transform's column names and
+//! masks, and derives the table that the target gets.
 
 use std::sync::Arc;
 
@@ -27,11 +28,11 @@ pub enum TransformError {
     Mask { column: String, cause: MaskError },
 }
 
-/// A transform tied to one version of the source's table.
+/// A transform that is bound to one version of the source's table.
 #[derive(Debug, Clone)]
 pub struct Fitted {
-    /// The version as the target would have it. Masked columns are texts of no told type, so that
-    /// their images are never replayed.
+    /// The table as the target would have it. Masked columns are strings without a declared type, so that
+    /// their rows are never replayed as binlog events.
     pub target: Arc<TableVersion>,
     pub(super) condition: Option<RowPredicate>,
     /// Parallel to the columns.
@@ -40,7 +41,7 @@ pub struct Fitted {
 
 impl Fitted {
     /// # Errors
-    /// What in the transform does not fit the table.
+    /// The transform does not fit the table.
     pub fn new(transform: &TableTransform, source: &TableVersion) -> Result<Fitted, TransformError> {
         let condition = transform.condition.as_ref().map(|condition| {
             RowPredicate::new(&condition.expr, source)
@@ -64,7 +65,7 @@ impl Fitted {
     }
 }
 
-/// The mask of each column; the masked columns become what masked values are.
+/// Returns the mask of each column, and gives the masked columns the type of masked values.
 fn masks(transform: &TableTransform, target: &mut TableVersion) -> Result<Vec<Option<Mask>>, TransformError> {
     let mut masks = vec![None; target.columns.len()];
     for (name, mask) in &transform.masks {

@@ -1,3 +1,5 @@
+//! Tests that masks and filters follow their data through renames and other DDL.
+
 use super::*;
 use crate::binlog::image::{LONG, VARCHAR};
 use crate::binlog::testing::column;

@@ -1,4 +1,5 @@
-//! Masks: what a target gets instead of a value.
+//! Masks, which replace a column's values with a hash, NULL or a fixed text before a target or a feed gets
+//! them.
 
 use sha2::{Digest, Sha256};
 
@@ -25,7 +26,7 @@ pub enum Mask {
     Redact,
 }
 
-/// Why a column cannot be masked so.
+/// Why a column cannot have this mask.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MaskError {
     #[error("sha256 can mask only integer, DECIMAL, string and binary columns")]
@@ -40,10 +41,10 @@ pub enum MaskError {
 }
 
 impl Mask {
-    /// Whether values of this source column have a text that can be hashed alike everywhere.
+    /// Checks that the values of this source column have a text that every server hashes alike.
     ///
     /// # Errors
-    /// They have not.
+    /// They have no such text.
     pub fn takes(self, column: &Column) -> Result<(), MaskError> {
         if self != Mask::Sha256 {
             return Ok(());
@@ -52,7 +53,7 @@ impl Mask {
         let is_bytes = column.collation == crate::key::collation::BINARY;
         match real_type(column.type_code, column.meta) {
             TINY | SHORT | INT24 | LONG | LONGLONG | NEWDECIMAL => Ok(()),
-            // UUID and INET columns travel as binary strings; BINARY would have to be filled up.
+            // UUID and INET columns are logged as binary strings, and BINARY values would need padding.
             STRING if is_bytes || column.collation == 0 => Err(MaskError::NoText),
             VARCHAR | VAR_STRING | STRING => Ok(()),
             TINY_BLOB | BLOB | MEDIUM_BLOB | LONG_BLOB if !told.starts_with("json") => Ok(()),
@@ -60,10 +61,10 @@ impl Mask {
         }
     }
 
-    /// Whether a column of the target, with this `COLUMN_TYPE`, bears masked values.
+    /// Checks that a target column with this `COLUMN_TYPE` can store the masked values.
     ///
     /// # Errors
-    /// It does not.
+    /// It cannot.
     pub fn fits(self, column_type: &str, nullable: bool) -> Result<(), MaskError> {
         let characters = match self {
             Mask::Null if nullable => return Ok(()),
@@ -86,7 +87,7 @@ impl Mask {
         Ok(())
     }
 
-    /// The masked value; None: NULL.
+    /// The masked value, or `None` for NULL.
     ///
     /// # Errors
     /// The value cannot be read.
@@ -127,7 +128,7 @@ fn sha256(value: &Value<'_>) -> Result<String, Malformed> {
     Ok(hex::encode(digest))
 }
 
-/// The column that masked values are in: a text that any target takes.
+/// The definition of a masked column: a string type that any target accepts.
 pub(super) fn masked_column(name: &str) -> Column {
     const GENERAL_CI: u16 = 45;
     Column {

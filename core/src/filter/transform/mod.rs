@@ -1,11 +1,12 @@
-//! The user's transforms: a table goes under another name, with columns under other names, some rows
-//! of it stay behind, some values are masked.
+//! Transforms, which rename a table or its columns, filter its rows, or mask its values on the way to the
+//! target.
 //!
-//! A [`Transformer`] turns each delivery into what the source would have sent, had it been made like the
-//! target: the target's names and keys, only the rows that are wanted, masked values in the images.
-//! Everything behind it, the scheduler, the marks and the ledger included, knows nothing of transforms.
+//! A [`Transformer`] rewrites each delivery as if the source had the target's table. The result has the
+//! target's names and keys, only the wanted rows, and masked values in its images. Later stages, including
+//! the scheduler, the marks and the ledger, know nothing of transforms.
 //!
-//! What becomes of a change under a condition (`where`), by whether it holds for the row before and after:
+//! Under a `where` condition, the result of a change depends on whether the condition is true before and
+//! after it:
 //!
 //! | change | before | after | becomes |
 //! |---|---|---|---|
@@ -16,7 +17,7 @@
 //! | update | yes | no | delete: the row moves out |
 //! | every other | | | nothing |
 //!
-//! A condition that is unknown does not hold.
+//! A condition whose result is unknown (NULL) counts as false.
 
 mod cascades;
 mod compare;
@@ -44,13 +45,13 @@ use parse::Expr;
 /// What is done to the rows of one table.
 #[derive(Clone, PartialEq, Eq)]
 pub struct TableTransform {
-    /// At the source.
+    /// The table's name at the source.
     pub table: TableName,
-    /// At the target; None: the same name.
+    /// Its name at the target, or `None` if that is the same.
     pub rename_table: Option<TableName>,
     /// Names at the source to names at the target.
     pub rename_columns: BTreeMap<String, String>,
-    /// Over the source's columns.
+    /// The `where` condition, which uses the source's column names.
     pub condition: Option<Condition>,
     /// By the column's name at the target.
     pub masks: BTreeMap<String, Mask>,
@@ -83,7 +84,7 @@ impl fmt::Debug for TableTransform {
     }
 }
 
-/// A condition, as it was written and as it was read.
+/// A `where` condition, as text and parsed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Condition {
     pub text: String,
@@ -122,7 +123,7 @@ impl TableTransform {
         renamed.map_or(name, |(from, _)| from.as_str())
     }
 
-    /// The way back: the target's names become the source's.
+    /// The transform for the opposite direction, which turns the target's names into the source's.
     fn inverted(&self) -> TableTransform {
         TableTransform {
             rename_table: self.rename_table.is_some().then(|| self.table.clone()),
@@ -138,7 +139,7 @@ impl TableTransform {
     }
 }
 
-/// The transforms of one direction: at most one a table.
+/// The transforms of one direction, with at most one for each table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Transforms {
     pub list: Vec<TableTransform>,
@@ -149,14 +150,13 @@ impl Transforms {
         self.list.is_empty()
     }
 
-    /// The transforms of the other direction of a channel that goes both ways: names alone can be
-    /// turned back.
+    /// The transforms for the other direction of a two-way channel. Only renames can be reversed.
     pub fn inverted(&self) -> Transforms {
         Transforms { list: self.list.iter().map(TableTransform::inverted).collect() }
     }
 
-    /// The tables as the target calls them, where the source's are chosen by `tables`. A target's own
-    /// table of a renamed one's old name is none of them.
+    /// Translates a filter of the source's tables to the target's names. A table of the target that has a
+    /// renamed table's old name is excluded.
     pub fn at_target(&self, tables: &TableFilter) -> TableFilter {
         let renamed = || self.list.iter().filter(|transform| transform.rename_table.is_some());
         let (taken_out, taken_in): (Vec<String>, Vec<String>) = renamed()
@@ -167,8 +167,8 @@ impl Transforms {
         TableFilter { globs: kept.chain(taken_in).chain(old).collect() }
     }
 
-    /// The tables that go out of the source: not those that have a renamed one's new name there, or
-    /// two tables would become one.
+    /// The source's tables that are replicated. A table that has another one's new name is excluded, or the
+    /// two would become one at the target.
     pub fn at_source(&self, tables: &TableFilter) -> TableFilter {
         let taken = self.list.iter().filter_map(|transform| transform.rename_table.as_ref());
         let out = taken.map(|name| format!("!{name}")).filter(|glob| !tables.globs.contains(glob));

@@ -1,4 +1,4 @@
-//! The language of row predicates: a small and exact part of SQL.
+//! Parses the `where` condition of a transform, which is a small subset of SQL.
 //!
 //! ```text
 //! any   = all { OR all }
@@ -10,14 +10,15 @@
 //! literal = number | 'text' | NULL
 //! ```
 //!
-//! `NOT` binds weaker than a comparison and stronger than `AND`, as the servers have it. Text is in single
-//! quotes, a quote in it doubled; a backslash is refused, as servers read it by their `sql_mode`.
+//! As in the server, `NOT` has a lower precedence than a comparison and a higher one than `AND`. Text is in
+//! single quotes, and a quote in it is doubled. A backslash is refused, because its meaning depends on
+//! `sql_mode`.
 
 /// Longest predicate in bytes.
 const TEXT_BYTES_MAX: usize = 4096;
 /// Deepest nesting of parentheses and NOT.
 const DEPTH_MAX: usize = 50;
-/// Most digits of a number, and most of them behind the point: what DECIMAL holds on every server.
+/// The limits for the digits of a number and of its fraction. DECIMAL holds this much on every server.
 const DIGITS_MAX: usize = 65;
 const DECIMALS_MAX: usize = 30;
 
@@ -269,7 +270,7 @@ fn is_word(c: char) -> bool {
 struct Parser {
     tokens: Vec<(usize, ConditionToken)>,
     next: usize,
-    /// The place behind the last character.
+    /// The position after the last character.
     end: usize,
     depth: usize,
 }

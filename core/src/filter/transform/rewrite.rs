@@ -1,7 +1,8 @@
-//! Deliveries made over.
+//! Applies transforms to deliveries: it renames tables, drops filtered rows, masks values and recomputes key
+//! hashes.
 //!
-//! New table maps and masked images go behind the raw bytes of the delivery, whose own images stay
-//! where they are: what a transform leaves alone is not copied row by row.
+//! New table maps and masked images are appended to the delivery's raw bytes. Its original images stay where
+//! they are, so unchanged rows are not copied one by one.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -37,7 +38,7 @@ pub struct Transformer {
     transforms: Transforms,
     /// Whether rows are delivered although the transforms have names from before a DDL statement.
     follows_renames: bool,
-    /// What was made of the table versions met so far.
+    /// The bound transforms of the table versions that were seen so far.
     known: HashMap<CatalogId, Known>,
 }
 
@@ -54,7 +55,7 @@ struct FittedTable {
     keys: TableKeys,
 }
 
-/// Why a delivery cannot be transformed. Stop there.
+/// Why a delivery cannot be transformed. The direction stops at it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum CannotTransform {
     #[error(
@@ -226,7 +227,7 @@ impl Transformer {
     }
 }
 
-/// Bytes behind the others.
+/// Appends bytes to `raw`, and returns their span.
 fn append(raw: &mut BytesMut, bytes: &[u8]) -> Result<Span, CannotTransform> {
     let end = raw.len() as u64 + bytes.len() as u64;
     if end > u64::from(u32::MAX) {
@@ -237,13 +238,13 @@ fn append(raw: &mut BytesMut, bytes: &[u8]) -> Result<Span, CannotTransform> {
     Ok(span)
 }
 
-/// What a delivery becomes.
+/// A delivery while it is being rewritten.
 struct MadeOver {
     raw: BytesMut,
     rows: Rows,
 }
 
-/// One side of a change.
+/// The row before or after a change.
 struct ChangeSide {
     /// The condition holds for it.
     wanted: bool,
@@ -300,8 +301,9 @@ impl MadeOver {
         Ok(())
     }
 
-    /// Children name their parents by the source's tables: a row that comes or goes keeps the keys that it
-    /// has there. A delete also keeps the time at which it ended its row.
+    /// Keeps the keys that an inserted or deleted row has at the source, because child rows refer to their
+    /// parents by the source's table names. A delete also keeps the time at which it ended a system-versioned
+    /// row.
     fn keep_as_parent<'a>(
         &mut self,
         new_row: u32,
@@ -312,7 +314,7 @@ impl MadeOver {
         let keeps = |kind: RowKind| kind == RowKind::Update;
         let comes_or_goes =
             made.is_some_and(|made| !keeps(made.kind) || !keeps(source.kind) || source.moved.is_some());
-        // In any case: the values of a row that is left out are skipped too.
+        // Always consume the iterator, so that the values of a row that is left out are skipped too.
         let values: Vec<&UniqueStamp> = unique.collect();
         let ended = values.iter().filter(|value| made.is_some() && time_ended(value.hash).is_some());
         self.rows.unique.extend(ended.map(|value| UniqueStamp { row: new_row, ..**value }));

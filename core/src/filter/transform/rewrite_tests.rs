@@ -1,3 +1,5 @@
+//! Tests of rewriting deliveries with renames, filters and masks.
+
 use std::collections::BTreeMap;
 
 use bytes::Bytes;

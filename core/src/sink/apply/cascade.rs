@@ -10,7 +10,7 @@
 //! | `stages` | Which changes may be written before the cascades of earlier removals. |
 //! | `walk` | The search from removed rows to their descendants, in a one-way channel. |
 //! | `two_way` | The additional steps of a two-way channel. |
-//! | [`sift`] | Which changes of a stage must not be written. |
+//! | `screening` | Which changes of a stage must not be written. |
 //! | `review` | What the planned changes of a stage mean for other rows. |
 //! | `correct` | The search for descendants in a two-way channel, which makes corrections. |
 

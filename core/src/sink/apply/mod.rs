@@ -12,12 +12,12 @@
 //!   been inserted *and deleted* in between, or another channel may have deleted it while it was missing. A
 //!   batch that inserted rows therefore checks the ledger again after `Write`, when those rows are locked.
 //! - After a duplicate key, the batch restarts and also locks the holders of all its unique values (see
-//!   [`careful`]). If it would have to evict a row, it may first ask for the changes that follow. If only the
+//!   `careful`). If it would have to evict a row, it may first ask for the changes that follow. If only the
 //!   server can compare the values, two rows of a batch may clash unnoticed. Its transactions are then
 //!   applied one at a time, because the rows of one transaction did not clash at the source.
 //! - A one-way channel has no conflict rule, and neither locks nor waits. If a row is not as expected, the
 //!   batch restarts, looks up which rows exist, and writes accordingly. If a unique value is taken even then,
-//!   see [`stale`].
+//!   see `stale`.
 //! - If the target relays changes, another `WriteMark` follows `Write`, with the changes that the server may
 //!   not have logged.
 //! - The parts of a large transaction go through the same steps inside one transaction at the target, each
@@ -26,13 +26,13 @@
 //!   back, because a retry would repeat all the work and meet the same delay (see [`Apply::waits_on`]). A row
 //!   that clashes in a unique key is postponed, because a later part may release the value. It joins the next
 //!   part that changes it, or else the last part.
-//! - A batch that removes parent rows is written in stages, each followed by its cascades. See [`cascade`].
-//! - A chunk of a copy inserts the missing rows. See [`fill`].
-//! - The changes of tables without a primary key are added to the finished plan. See [`keyless`].
+//! - A batch that removes parent rows is written in stages, each followed by its cascades. See `cascade`.
+//! - A chunk of a copy inserts the missing rows. See `fill`.
+//! - The changes of tables without a primary key are added to the finished plan. See `keyless`.
 //! - A row that may have been written without the ledger's knowledge is read before it is replaced. See
-//!   [`unseen`].
+//!   `unseen`.
 //! - If the target merges, rows with concurrent changes are read and merged before the batch is planned. See
-//!   [`merging`]. After a duplicate key, merged rows may be tried out on the server first.
+//!   `merging`. After a duplicate key, merged rows may be tried out on the server first.
 
 mod answered;
 mod batch;

@@ -10,10 +10,10 @@
 //! | `row` | The rules for one row and its incoming changes. |
 //! | `table` | Which columns are sums, and which must be merged together. |
 //! | `cell` | A column's value in a row image. |
-//! | [`readings`] | What a value becomes in a column of another type. |
+//! | `readings` | What a value becomes in a column of another type. |
 //! | `derivations` | The expressions of generated columns, and the server's time zone. |
 //! | `amount` | Exact numbers of any size. |
-//! | [`account`] | What each side contributed, for the conflict log. |
+//! | `account` | What each side contributed, for the conflict log. |
 //!
 //! The [ledger](crate::ledger::columns) records when each column was written.
 

@@ -1,17 +1,19 @@
-//! Records of [answers](crate::sink::answers). They name the change that an answer stands for, but cannot tell what that was made upon.
+//! Handles the conflict records of [compensating writes](crate::sink::answers). Such a record names the
+//! original change, but cannot show that change's base.
 //!
-//! | the answer | its conflict |
+//! | The compensating write | Its conflict |
 //! |---|---|
-//! | brings a later change than the one that is here | waits for that change, as for any base that is overtaken |
-//! | *jumps*: its version, a little above its change's, beats a later change | that one is put back; the answered change contests it by a record of its own |
+//! | represents a later change than the target's | It waits for that change, as for any base that was overtaken. |
+//! | *jumps*: its version, slightly above its original change's, beats a later change | The later change is restored. The original change then competes with it in a record of its own. |
 //!
-//! Both kinds of record are known by versions that no other has.
+//! Both kinds of record are recognized by a combination of versions that no other record has.
 
 use super::{Case, Entry};
 use crate::version::Version;
 
 impl Entry {
-    /// What came in is an answer: no other row that is its own base wins a conflict.
+    /// Whether the incoming change is a compensating write. No other change that is its own base wins a
+    /// conflict.
     pub(super) fn is_of_answer(&self) -> bool {
         !self.came_in_and_lost() && self.base == Some(self.incoming.version)
     }
@@ -20,24 +22,27 @@ impl Entry {
         self.is_of_answer() && self.incoming.version < self.local.version
     }
 
-    /// What came in is a change behind its answer. The record does not say what it met.
+    /// Whether the incoming change has arrived after its compensating write. The record does not show what it
+    /// conflicted with.
     pub(super) fn is_repeat(&self) -> bool {
         self.incoming.version == self.local.version
     }
 }
 
 impl Case {
-    /// Whether the change itself has come in, or was here before any record of an answer to it.
+    /// Whether the change itself has arrived, or was at the target before any record of a compensating write
+    /// for it.
     pub(super) fn has_come(&self, change: Version) -> bool {
         let mut came_in = self.entries.iter().filter(|entry| entry.incoming.version == change);
         let mut before = self.entries.iter().take_while(|entry| entry.incoming.version != change);
         came_in.any(|entry| !entry.is_of_answer()) || before.any(|entry| entry.local.version == change)
     }
 
-    /// Whether the change that lost here contests the row by another record, if at all.
+    /// Whether the losing change of this record competes for the row only through another record, if at all.
     ///
-    /// So does one that stood only by a jump. And a repeat has had its turn: what has replaced its answer was made upon that or is on
-    /// record, but for the undoing of a jump, and a verdict for an earlier change that could not wait.
+    /// That is true of a change that was in the table only because of a jump. It is also true of a repeat,
+    /// because whatever replaced its compensating write was based on that write or has a record. The
+    /// exceptions are the undoing of a jump, and a resolver write for an earlier change that could not wait.
     pub(super) fn has_no_claim(&self, entry: &Entry, due: &[&Entry]) -> bool {
         let is_its_answer = |other: &&&Entry| {
             other.is_of_answer() && other.id < entry.id && other.incoming.version == entry.loser().version

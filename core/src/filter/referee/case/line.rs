@@ -1,9 +1,10 @@
-//! Which change is a successor of which, as far as the records and the ledger show it.
+//! Works out which change of a row is a successor of which, as far as the conflict records and the ledger
+//! show it. A change does not conflict with its own ancestors.
 //!
-//! Changes of one origin follow each other: by version, and within a transaction by their records. A change follows its base, and
-//! what that followed. Where a verdict wrote a row again, the deciding instance's version of it stands for the change that the
-//! row came with. Which version that is the ledger has [from the binlog](crate::stamp::note_verdicts), so
-//! a crash behind the verdict's commit loses nothing.
+//! Changes of one origin follow each other by version, and within a transaction in the order of their
+//! records. A change also follows its base, and everything that its base followed. A resolver write
+//! represents the change whose row it restored. The ledger learns that [from the
+//! binlog](crate::stamp::note_verdicts), so a crash after the resolver's commit loses nothing.
 
 use super::{Case, Entry, Ruling};
 use crate::filter::referee::Row;
@@ -11,7 +12,7 @@ use crate::filter::referee::rule::Claim;
 use crate::version::Version;
 
 impl Case {
-    /// A row that is in the table, or was, as a claim.
+    /// The claim of a row that is or was in the table.
     pub(super) fn claim(&self, version: Version, row: Option<&Row>) -> Claim {
         let stands_for = self.stands_for(version);
         let wrote_it = |entry: &&Entry| {
@@ -26,13 +27,14 @@ impl Case {
         Claim { version, stands_for, lost_in, row: row.cloned() }
     }
 
-    /// The row that lost in an entry as a claim.
+    /// The claim of the row that lost in this record.
     pub(super) fn challenger(&self, entry: &Entry) -> Claim {
         let claim = self.claim(entry.loser().version, entry.loser().row.as_ref());
         if entry.came_in_and_lost() { Claim { lost_in: Some(entry.id), ..claim } } else { claim }
     }
 
-    /// A conflict that met the last verdict and was overturned has found its row in the table: the binlog knows nothing of that.
+    /// The change that a version represents. A later conflict may have been overturned in favour of the very
+    /// row that the last resolver write left. That logged nothing, so only the records show it.
     pub(super) fn stands_for(&self, version: Version) -> Version {
         let noted = self.verdicts.get(&version).copied();
         let is_for_it = |entry: &&Entry| {
@@ -46,7 +48,7 @@ impl Case {
         Some(version) == self.last_verdict || self.verdicts.contains_key(&version)
     }
 
-    /// Whether `later` was made by someone who had `earlier` before him.
+    /// Whether the writer of `later` had seen `earlier`.
     pub(super) fn follows(&self, later: &Claim, earlier: &Claim) -> bool {
         if later.stands_for == earlier.stands_for {
             return later.lost_in >= earlier.lost_in;
@@ -54,9 +56,11 @@ impl Case {
         reach(&self.ancestors(later), earlier)
     }
 
-    /// Whether the entry's change met a verdict for a row of the deciding site, upon which a third site may have made `base` before that.
+    /// Whether the record's change met a resolver write that restored a row of the deciding site, and a third
+    /// site may have made `base` on top of that row before the resolver write.
     ///
-    /// A site whose row has beaten that one by time did not go on from it, and its next changes come without a record.
+    /// A site whose row beat that one by time did not build on it, and its next changes arrive without a
+    /// record.
     pub(super) fn may_follow_verdict(&self, base: Version, entry: &Entry) -> bool {
         let (verdict, change) = (entry.local.version, self.stands_for(entry.local.version));
         let is_between = |version: Version| change < version && version < verdict;
@@ -67,16 +71,18 @@ impl Case {
             && !winners.any(|winner| winner.origin == base.origin && is_between(winner))
     }
 
-    /// Whether someone who had the change before him has changed the row, whatever became of that.
+    /// Whether a writer who had seen this change has changed the row since, whatever became of that write.
     pub(super) fn is_overwritten(&self, claim: &Claim) -> bool {
-        // The ledger learns only from changes that come in. One made here may have come and gone.
+        // The ledger learns this only from incoming changes. A local change may have been made and replaced
+        // since.
         let is_later = |local: Version| {
             local.origin == claim.version.origin && local > claim.version && !self.is_verdict(local)
         };
         reach(&self.overwritten, claim) || self.entries.iter().any(|entry| is_later(entry.local.version))
     }
 
-    /// The change itself, and what it was made upon. A verdict has not seen what its instance wrote before: it only chooses.
+    /// The change itself and its bases. A resolver write only chooses a row, so it does not follow the
+    /// earlier writes of its instance.
     fn ancestors(&self, claim: &Claim) -> Vec<Version> {
         let mut found = vec![claim.stands_for];
         let mut next = 0;
