@@ -1,4 +1,5 @@
-//! Which changes of a transaction foreign keys were checked for, as a two-way channel needs to know it.
+//! Determines for which changes of a transaction the source checked foreign keys. In a two-way channel, only
+//! those changes cascade at the target and are checked for missing parents.
 
 use std::collections::HashSet;
 

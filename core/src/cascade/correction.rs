@@ -1,9 +1,11 @@
-//! The versions of corrections.
+//! Assigns versions to corrections, which are the changes that Weft makes itself to keep the foreign keys of
+//! a two-way channel intact.
 //!
-//! A correction has the time of the row's version, raised by its rank, and its author as the origin. An instance whose
-//! channels make corrections [leaves room](crate::ledger::answers::ANSWERS_ROOM_US) for some of them between two writes of a
-//! row. So an application's write beats them, whether it was made before they arrived or after. If there are more than the
-//! room holds, the write may lose. The sites still agree then, and the write is recorded as in any conflict.
+//! A correction has the time of the row's version, raised by its rank, and its author as the origin. An
+//! instance whose channels make corrections [leaves room](crate::ledger::answers::ANSWERS_ROOM_US) for some
+//! of them between two writes of a row. So an application's write beats them, whether it was made before they
+//! arrived or after. If there are more than the room holds, the write may lose. The sites still agree then,
+//! and the write is recorded as in any conflict.
 
 use crate::instance::InstanceId;
 use crate::ledger::LedgerView;

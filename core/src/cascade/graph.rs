@@ -1,8 +1,9 @@
-//! The cascading keys among some tables.
+//! The graph of cascading foreign keys among a channel's tables. It finds the *removals* in a transaction,
+//! which are the deletes and key changes of parent rows, and keeps them in order with related changes.
 //!
-//! Tables that such keys connect form a *family*, which has one scheduling key. A removal changes that key, and every other
-//! change of a child table refers to it. So removals keep their order against all of these changes, while the others may
-//! still pass each other.
+//! Tables that such keys connect form a *family*, which has one scheduling key. A removal changes that key,
+//! and every other change of a child table refers to it. So removals keep their order against all of these
+//! changes, while the others may still overtake each other.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -146,7 +147,7 @@ impl CascadeGraph {
         self.tables.is_empty()
     }
 
-    /// None: no cascading key involves the table.
+    /// Returns `None` if no cascading key involves the table.
     pub fn table(&self, name: &TableName) -> Option<&LinkedTable> {
         match self.case {
             NameCase::Matters => self.tables.get(name),
@@ -303,7 +304,8 @@ impl LinkedTable {
         stamps.any(|stamp| stamp.side == ParentSide::Parent && stamp.hash == self.family)
     }
 
-    /// Two ways: whether the row is a request, or a checked change that takes away what a key refers to.
+    /// For a two-way channel: whether the row is a request, or a checked change that removes a value which a
+    /// foreign key refers to.
     fn reaches_descendants(&self, transaction: &Transaction, version: &TableVersion, row: &RowStamp) -> bool {
         let after = (row.kind == RowKind::Update).then(|| transaction.bytes(row.after));
         match transaction.rows().and_then(|rows| rows.note(row)) {

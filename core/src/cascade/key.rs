@@ -1,4 +1,5 @@
-//! One cascading foreign key.
+//! Describes one foreign key with `CASCADE` or `SET NULL`, and what it does to child rows when a parent row
+//! changes. It also compares such keys between two sites.
 
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;

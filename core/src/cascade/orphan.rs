@@ -1,7 +1,9 @@
-//! What becomes of a row that has arrived without its parent.
+//! Decides what happens to an orphan, which is a row that has arrived in a two-way channel without its
+//! parent.
 //!
-//! Usually nothing has to be done. The site that wrote the row gets the parent's removal and sends a correction, or the parent
-//! arrives. So a record is looked at only after all sites have exchanged their changes, and the replies to those.
+//! Usually nothing has to be done. The site that wrote the row gets the parent's removal and sends a
+//! correction, or the parent arrives. So a record is looked at only after all sites have exchanged their
+//! changes, and the replies to those.
 
 use super::key::ReferentialAction;
 

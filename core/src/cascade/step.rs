@@ -1,4 +1,5 @@
-//! The steps of a cascade at the target, and the rows that they are about.
+//! The steps with which the applier carries out a foreign key cascade at the target, and the compact storage
+//! for the rows that they lock and write.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -118,7 +119,7 @@ struct PackedChange {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CascadeRow<'a> {
     pub before: &'a [u8],
-    /// None: the row is deleted.
+    /// `None` if the row is deleted.
     pub after: Option<&'a [u8]>,
     /// The number of the removal that led to this change. A child has that of its parent.
     pub cause: u32,

@@ -1,4 +1,5 @@
-//! How many bytes of its source's binlog a direction has not applied.
+//! Computes a direction's backlog for its status: how many bytes of the source's binlog it has not applied
+//! yet.
 
 use crate::scn::Scn;
 
@@ -14,14 +15,14 @@ pub struct BacklogFacts {
     pub is_flowing: bool,
     /// Everything up to here is applied, in held tables too.
     pub watermark: Option<Scn>,
-    /// The newest change that the source is known to have. None: the source is not being read.
+    /// The newest change that the source is known to have, or `None` if the source is not being read.
     pub source_end: Option<Scn>,
     /// How far the source's capture is behind its server.
     pub capture_lag_ms: u64,
 }
 
 impl BacklogFacts {
-    /// Returns `None` if the backlog is unknown. That is also so if a direction that stands still is in an earlier
+    /// Returns `None` if the backlog is unknown. That is also so if a stopped direction is in an earlier
     /// binlog file than its source, because positions do not give the sizes of the files between them.
     pub fn bytes(self) -> Option<u64> {
         let end = self.source_end?;

@@ -1,4 +1,5 @@
-//! The keys that a unit uses.
+//! Lists the keys that a unit uses: primary keys, unique values and the keys of parent rows. The scheduler
+//! keeps two units in order if their uses of a key conflict.
 
 use smallvec::SmallVec;
 
@@ -14,17 +15,17 @@ use crate::transaction::{ParentSide, ParentStamp, Rows, UniqueStamp};
 /// How a unit uses a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Use {
-    /// A row has the key or the value, before and after.
+    /// A row has the key or the value both before and after the change.
     Holds,
-    /// A row with it comes or goes.
+    /// A row gets or loses the key or the value.
     Changes,
     /// A row begins or ceases to refer to the parent that has it.
     Refers,
 }
 
 impl Use {
-    /// Whether units that use one key so must stay in order. Children may pass each other and whatever
-    /// leaves their parent where it is.
+    /// Whether two units that use one key in these ways must stay in order. Changes of child rows may
+    /// overtake each other, and any change that leaves their parent's key in place.
     pub fn conflicts(self, other: Use) -> bool {
         match (self, other) {
             (Use::Refers, other) | (other, Use::Refers) => other == Use::Changes,
@@ -33,7 +34,7 @@ impl Use {
     }
 }
 
-/// How often a key is used.
+/// Counts the uses of one key, by kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Uses {
     holds: u32,
@@ -46,7 +47,7 @@ impl Uses {
         *self.count(of) += 1;
     }
 
-    /// Takes back what was added.
+    /// Removes a use that was added.
     pub fn take(&mut self, of: Use) {
         *self.count(of) -= 1;
     }
@@ -55,7 +56,7 @@ impl Uses {
         *self == Uses::default()
     }
 
-    /// Whether a use of them conflicts with this one.
+    /// Whether any of the counted uses conflicts with this one.
     pub fn conflict(&self, with: Use) -> bool {
         let of = [(Use::Holds, self.holds), (Use::Changes, self.changes), (Use::Refers, self.refers)];
         of.into_iter().any(|(of, count)| count > 0 && of.conflicts(with))
@@ -70,9 +71,11 @@ impl Uses {
     }
 }
 
-/// Calls `f` with every key that the unit's rows use: row keys before and after, the unique values that
-/// they hold, take or give up, and the keys of their parents. A key may come more than once; the same
-/// unit always gives the same keys as often, so that what was counted for it can be taken back.
+/// Calls `f` with every key that the unit's rows use: their old and new primary keys, their unique values,
+/// and the keys of their parents.
+///
+/// A key may be reported more than once. A unit always reports the same keys equally often, so its counts can
+/// be removed again.
 pub fn for_each_use(unit: &Unit, mut f: impl FnMut(KeyHash, Use)) {
     let Some(rows) = unit.delivery.transaction.rows() else { return };
     if let Some(ChunkTask::DeleteSome(table)) = unit.task() {
@@ -92,8 +95,8 @@ pub fn for_each_use(unit: &Unit, mut f: impl FnMut(KeyHash, Use)) {
             f(old, of);
         }
     }
-    // The last value of a row may be one that all rows of its table have (see `TableKeys::unique`): it
-    // stands for the values that changed before it.
+    // A row's last value may be one that all rows of its table share (see `TableKeys::unique`). It counts as
+    // changed if any value before it has changed.
     let mut changed_in = None;
     let of_prefixes: SmallVec<[KeyHash; 2]> = uses_for_prefixes(unit).map(|(all_rows, _)| all_rows).collect();
     for unique in unique_values(unit, rows).filter(|unique| !of_prefixes.contains(&unique.hash)) {
@@ -125,9 +128,10 @@ pub fn for_each_referred(unit: &Unit, mut f: impl FnMut(KeyHash)) {
     across.for_each(|(all_rows, _)| f(all_rows));
 }
 
-/// A row whose key an earlier release did not weigh has another hash in its frames than in ours, or none for a prefix. In its
-/// frames, all rows of the table are one that changes, and in ours they refer to it. Both therefore stay in order, and ours
-/// may pass each other.
+/// Keeps changes in order that different releases have captured. If an earlier release could not compute a
+/// collation key, a row has another hash in its frames than in ours, or none for a prefix. In its frames, all
+/// rows of the table change one shared value, and in ours they refer to that value. The two kinds therefore
+/// stay in order, while ours may overtake each other.
 fn uses_across_releases<'a>(unit: &'a Unit, rows: &'a Rows) -> impl Iterator<Item = (KeyHash, Use)> + 'a {
     let is_stamped = move |value: KeyHash| unique_values(unit, rows).any(|unique| unique.hash == value);
     let newly_weighed = unit.delivery.tables.iter().filter_map(|table| value_of_all_rows_before(table));

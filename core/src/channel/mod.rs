@@ -1,5 +1,12 @@
-//! The channel stage: what was pulled is cut into units, joined into groups by the keys they share,
-//! spread over shards, and tracked until the watermark passes it.
+//! Scheduling for one direction: decides which shard applies each pulled change, and tracks how far the
+//! direction has come.
+//!
+//! Pulled transactions are cut into *units*, which are whole transactions or single rows. Units that share a
+//! key are joined into groups that keep their order, and the groups are spread over the shards. Each unit is
+//! tracked until the watermark passes it. Start reading at [`schedule`].
+//!
+//! The other modules decide where a direction resumes after a recovery, which changes are repeats after a
+//! failover, and how changes are routed between more than two sites.
 
 pub mod auto_increment;
 pub mod backlog;

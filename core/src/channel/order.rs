@@ -1,11 +1,12 @@
-//! Tables whose changes keep the source's order, as the target has a unique key that their stamps know nothing of.
+//! Forces the source's order on the changes of tables that have a unique key only at the target.
 //!
-//! A binlog does not name unique keys: a capture that lags finds one gone that held when the rows were written. Or the target
-//! has got one first. Changes that were folded, or passed each other, could meet in it for ever, though no state of the source
-//! breaks it. And one that has passed another cannot be taken back: so nothing is written to such a table before the direction
-//! has begun again, knowing of it.
+//! The binlog does not name unique keys, so a lagging capture may miss one that was dropped after the rows
+//! were written. The target may also get a new key first. Changes that are folded or reordered could then
+//! violate that key on every retry, although no state of the source did. A change that has overtaken another
+//! cannot be undone, so nothing is written to such a table until the direction has restarted with the table
+//! in order.
 //!
-//! The same goes for a table that is system-versioned only at the target, whose history needs every state.
+//! The same applies to a table that is system-versioned only at the target, whose history needs every state.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,22 +24,23 @@ use crate::transaction::{Body, UniqueStamp};
 /// Names the value that all rows of such a table change. No key has this name.
 const IN_ORDER: &str = "\0in order";
 
-/// Those of one direction, by their names at the target.
+/// The ordered tables of one direction, by their names at the target.
 #[derive(Debug, Clone, Default)]
 pub struct OrderedTables {
-    /// All changes of these were stamped so, since this life of the direction began.
+    /// The tables whose changes have all been kept in order since the direction last started.
     kept: BTreeSet<TableName>,
-    /// These are from the next life on.
+    /// The tables that will be kept in order from the next start on.
     found: BTreeSet<TableName>,
 }
 
 impl OrderedTables {
-    /// A life of the direction begins: nothing is scheduled yet.
+    /// Call this when the direction starts, before anything is scheduled.
     pub fn begin(&mut self) {
         self.kept.append(&mut self.found);
     }
 
-    /// Has each change of such a table take one value, so that none passes another and none is folded.
+    /// Makes each change of an ordered table use one shared value, so that none overtakes another and none is
+    /// folded.
     pub fn stamp(&self, delivery: &mut Arc<Delivery>) {
         if !delivery.tables.iter().any(|table| self.kept.contains(&table.name)) {
             return;
@@ -47,18 +49,18 @@ impl OrderedTables {
         let Body::Rows(rows) = &mut transaction.header.body else { return };
         let value_of = |name| KeyHasher::new(name, IN_ORDER).finish().filter(|_| self.kept.contains(name));
         let values: Vec<Option<KeyHash>> = tables.iter().map(|table| value_of(&table.name)).collect();
-        // Not `after`: no row holds it, and none is another's rival for it.
+        // `after` is false, because no row really holds the value, and rows must not be evicted for it.
         rows.unique.extend(rows.rows.iter().zip(0..).filter_map(|(stamp, row)| {
             Some(UniqueStamp { row, hash: values[usize::from(stamp.table)]?, after: false, changed: true })
         }));
         rows.unique.sort_by_key(|unique| unique.row);
     }
 
-    /// Whether rows may be written that are of the first of each pair, into the second. A table that needs no order any
-    /// more is let go.
+    /// Checks that rows may be written, for pairs of a source's table and the target's. A table that no
+    /// longer needs the order is released.
     ///
     /// # Errors
-    /// Of the kind `Unordered`: some were scheduled without the order that they need.
+    /// A stop of the kind `Unordered`, if rows were scheduled without the order that they need.
     pub fn admit<'a>(
         &mut self,
         tables: impl IntoIterator<Item = (&'a TableVersion, &'a TableVersion)>,
@@ -85,7 +87,7 @@ impl OrderedTables {
     }
 }
 
-/// Whether rows that meet in any unique key of the target also meet in a key of the source.
+/// Whether rows that clash in any unique key of the target also clash in a key of the source.
 fn stamps_cover(source: &TableVersion, target: &TableVersion) -> bool {
     // Values that are equal in a prefix are equal in every shorter one.
     let follows_from = |own: &IndexPart, theirs: &IndexPart| {
@@ -102,7 +104,7 @@ fn stamps_cover(source: &TableVersion, target: &TableVersion) -> bool {
             !own.is_empty() && own.iter().all(|own| theirs.iter().any(|theirs| follows_from(own, theirs)))
         })
     };
-    // With a key that is not weighed, all rows meet.
+    // If Weft cannot compute a key's collation keys, all changes of the table are kept in order anyway.
     target.unique_keys.iter().all(is_covered) || unweighed(source).is_some()
 }
 
@@ -143,7 +145,7 @@ mod tests {
             assert!(stop.kind == StopKind::Unordered && stop.reason.text.contains("shop.t"), "{stop:?}");
         }
         ordered.begin();
-        // The source's key came amid these rows.
+        // The source's key was added while these rows were being written.
         for _ in 0..2 {
             assert_eq!(ordered.admit([(&with, &with), (&without, &with)]), Ok(()));
         }

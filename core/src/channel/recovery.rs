@@ -72,13 +72,13 @@ impl WatermarkRecord {
 #[derive(Debug, Clone)]
 pub struct ScheduleStart {
     pub watermark: Watermark,
-    /// What all shards' marks together say is applied; it is skipped.
+    /// What the marks of all shards show as applied. It is skipped when it is pulled again.
     pub applied: AppliedSet,
     pub gtids: AppliedGtids,
 }
 
-/// Decides where the direction goes on. `before` is the epoch that this recovery found in the marks, `marks`
-/// are those of all shards as they were then, `skipped` the changes that an operator skipped.
+/// Decides where the direction resumes. `before` is the epoch that this recovery found in the marks, `marks`
+/// are those of all shards as they were then, and `skipped` are the changes that an operator skipped.
 pub fn start_after(
     before: Epoch,
     marks: &[(u16, Mark)],
@@ -90,8 +90,8 @@ pub fn start_after(
     let mut watermark = Watermark { scn, time };
     let runs = || marks.iter().flat_map(|(_, mark)| mark.runs.iter().copied());
     let in_marks = AppliedSet::new(scn, runs());
-    // What the node remembers counts only while the target still has all that it had then: the recovery
-    // that raised this epoch, and so everything before it, and the commits after it.
+    // The stored watermark counts only if the target has lost nothing since: neither the recovery that set
+    // this epoch, nor the commits after it.
     let still_true = |stored: &&StoredWatermark| {
         before == stored.epoch && stored.committed.iter().all(|scn| in_marks.contains(*scn))
     };
@@ -105,7 +105,7 @@ pub fn start_after(
     ScheduleStart { watermark, applied, gtids }
 }
 
-/// What the marks of all shards say together.
+/// The applied GTIDs of all shards together.
 pub fn gtids_of(marks: &[(u16, Mark)]) -> AppliedGtids {
     let mut gtids = AppliedGtids::default();
     marks.iter().for_each(|(_, mark)| gtids.unite(&mark.gtids));

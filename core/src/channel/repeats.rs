@@ -1,4 +1,5 @@
-//! Finds the transactions that come a second time, under the SCNs of another epoch: see [`crate::mark::gtids`].
+//! Recognizes by their GTIDs the transactions that arrive a second time after a failover of the source, when
+//! they have the SCNs of a new epoch. See [`crate::mark::gtids`].
 
 use std::collections::VecDeque;
 
@@ -12,11 +13,11 @@ use crate::transaction::TransactionHeader;
 /// What is known of a transaction that arrives.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RepeatVerdict {
-    /// It has come before, and is not applied again.
+    /// It has arrived before, and is not applied again.
     pub is_repeat: bool,
-    /// It may have come before.
+    /// Set if it may have arrived before.
     pub doubt: Option<RepeatDoubt>,
-    /// It shows that a change which arrived before it, and was taken for a new one, is probably an old one.
+    /// It shows that an earlier change, which was taken for a new one, is probably a repeat.
     pub doubts_earlier: bool,
 }
 
@@ -27,26 +28,30 @@ impl RepeatVerdict {
     }
 }
 
-/// Of one life of a line.
+/// Tracks the GTIDs of one queue of changes, from one recovery to the next.
 #[derive(Debug)]
 pub struct Repeats {
-    /// What the marks said, and all that has arrived since: that is applied in its turn, or the life ends.
+    /// The GTIDs from the marks, and all that have arrived since. Those are applied in turn, unless the queue
+    /// recovers first.
     arrived: AppliedGtids,
     /// The newest transaction that has arrived.
     newest: Scn,
     /// The greatest number of each series in its epoch.
     last: Vec<PulledGtid>,
-    /// Rising.
+    /// The SCNs of the repeats, in ascending order.
     repeats: Vec<ScnRange>,
-    /// What the scheduler has, each with the sequence that the watermark has to come to.
+    /// The transactions in the scheduler, each with the sequence number that the watermark must reach to pass
+    /// it.
     open: VecDeque<(u64, PulledGtid)>,
     /// The same transactions as receipts, also those without a GTID.
     open_receipts: VecDeque<(u64, Receipt)>,
-    /// The epoch in which a change has arrived from a server of which no earlier epoch knows, since the last repeat.
+    /// The epoch in which, since the last repeat, a change has arrived from a server that no earlier epoch
+    /// knows.
     unknown_in: Option<u32>,
-    /// The epoch in which numbers fell. Until it ends, `arrived` still recognizes the repeats of earlier ones.
+    /// The epoch in which GTID numbers decreased. Until it ends, `arrived` still recognizes the repeats of
+    /// earlier epochs.
     fell_in: Option<u32>,
-    /// What the marks said, and all that the watermark has passed since.
+    /// The GTIDs from the marks, and all that the watermark has passed since.
     passed: AppliedGtids,
 }
 
@@ -65,7 +70,8 @@ impl Repeats {
         }
     }
 
-    /// Takes what the pull brings, in its order. Only the first part of a large transaction gets a verdict.
+    /// Classifies each pulled transaction, in order. Only the first part of a large transaction gets a
+    /// verdict.
     pub fn arrives(&mut self, header: &TransactionHeader) -> RepeatVerdict {
         let (scn, before) = (header.scn.transaction(), self.newest);
         if scn <= before {
@@ -87,11 +93,11 @@ impl Repeats {
         } else if is_unknown && cause.is_none() {
             self.unknown_in = Some(gtid.epoch);
         }
-        // What the binlog has before an old transaction is old too, although no mark knew its server.
+        // Whatever precedes an old transaction in the binlog is old too, even if no mark knows its server.
         let is_old = is_repeat || matches!(cause, Some(RepeatCause::LaterTime { .. }));
         let doubts_earlier = is_old && self.unknown_in.take() == Some(gtid.epoch);
-        // Where numbers fall, one does not stand for those below it: a replica may be told to commit in any order. That does
-        // no harm to a repeat, which has been applied.
+        // If numbers decrease, a number no longer implies all lower ones. A replica may be configured to
+        // commit in any order. This does not matter for a repeat, which has been applied.
         if self.follow(gtid) >= Some(gtid.number) && !is_repeat {
             self.fell_in = Some(gtid.epoch);
             self.passed.forget_before(gtid.epoch + 1);
@@ -119,7 +125,7 @@ impl Repeats {
         self.repeats.push(ScnRange::of(self.newest));
     }
 
-    /// Gives the greatest number before it in its series and epoch.
+    /// Notes the GTID, and returns the greatest earlier number of its series in this epoch.
     fn follow(&mut self, gtid: PulledGtid) -> Option<u64> {
         self.last.retain(|last| last.epoch == gtid.epoch);
         match self.last.iter_mut().find(|last| last.series == gtid.series) {
@@ -135,13 +141,14 @@ impl Repeats {
         }
     }
 
-    /// Whether the change, or the whole transaction, has arrived and had come before.
+    /// Whether the change, or the whole transaction, has arrived as a repeat.
     pub fn contains(&self, scn: Scn) -> bool {
         let after = self.repeats.partition_point(|run| run.first <= scn);
         after > 0 && self.repeats[after - 1].covers(scn)
     }
 
-    /// The scheduler has all of the transaction: it is passed once no unit before `sequence` is open.
+    /// Notes that the scheduler has the whole transaction. The watermark passes it once all units before
+    /// `sequence` are applied.
     pub fn scheduled(&mut self, header: &TransactionHeader, sequence: u64) {
         let receipt = Receipt::of(header);
         match self.open_receipts.back_mut() {
@@ -149,7 +156,7 @@ impl Repeats {
             _ => self.open_receipts.push_back((sequence, receipt)),
         }
         let Some(gtid) = PulledGtid::of(header) else { return };
-        // Any number without units may follow one that waits.
+        // Any number of transactions without units may follow a waiting one, so they share an entry.
         let mut together = self.open.iter_mut().rev().take_while(|(at, _)| *at == sequence);
         match together.find(|(_, open)| (open.epoch, open.series) == (gtid.epoch, gtid.series)) {
             Some((_, open)) => {
@@ -161,7 +168,7 @@ impl Repeats {
         }
     }
 
-    /// All up to the watermark, behind which the unit `oldest_open` is the first.
+    /// The GTIDs up to the watermark. `oldest_open` is the first unit after the watermark.
     pub fn passed(&self, oldest_open: u64) -> AppliedGtids {
         let mut passed = self.passed.clone();
         self.open
@@ -173,7 +180,7 @@ impl Repeats {
         passed
     }
 
-    /// The same, and keeps no more of them than that.
+    /// Like [`Repeats::passed`], and also drops the entries that the watermark has passed.
     pub fn pass(&mut self, oldest_open: u64) -> AppliedGtids {
         self.passed = self.passed(oldest_open);
         self.open.drain(..self.open.partition_point(|(at, _)| *at <= oldest_open));
@@ -231,14 +238,14 @@ mod tests {
         changes.iter().zip(1..).map(outcome).collect()
     }
 
-    /// A line that has had transactions 11 to 14 of server 1.
+    /// A queue that has received transactions 11 to 14 of server 1.
     fn after_first_epoch() -> Repeats {
         let mut repeats = Repeats::new(AppliedGtids::default());
         assert_eq!(arrive(&mut repeats, 1, &[(1, 11, 5), (1, 12, 5), (1, 13, 5), (1, 14, 5)]), [Applied; 4]);
         repeats
     }
 
-    /// The next life of the line, which knows only what the marks say.
+    /// The same queue after a recovery, when it knows only what the marks say.
     fn recovered(repeats: &Repeats) -> Repeats {
         Repeats::new(repeats.passed(0))
     }

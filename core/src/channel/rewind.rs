@@ -9,13 +9,13 @@ use crate::filter::transform::Transforms;
 use crate::scn::Scn;
 use crate::tables::TableName;
 
-/// Of one life of a line.
+/// Removes the repeated changes of keyless tables from one queue, until its next recovery.
 #[derive(Debug)]
 pub struct RewindFilter {
-    /// How far the direction had been (inclusive). None: it was not rewound.
+    /// How far the direction had come (inclusive), or `None` if it was not rewound.
     reached: Option<Scn>,
     transforms: Transforms,
-    /// By their names at the target.
+    /// The tables that `filter` has returned, by their names at the target.
     reported: BTreeSet<TableName>,
 }
 
@@ -24,7 +24,8 @@ impl RewindFilter {
         RewindFilter { reached, transforms, reported: BTreeSet::new() }
     }
 
-    /// Takes those changes out. Returns the tables that lose some for the first time, by their names at the target.
+    /// Removes those changes from the delivery. Returns the tables that are affected for the first time, by
+    /// their names at the target.
     pub fn filter(&mut self, delivery: &mut Arc<Delivery>) -> Vec<TableName> {
         let is_old = Some(delivery.transaction.header.scn.transaction()) <= self.reached;
         if !is_old || !delivery.tables.iter().any(|table| table.is_keyless()) {

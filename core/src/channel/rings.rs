@@ -1,4 +1,5 @@
-//! Which links between instances lie on rings with each other.
+//! Finds the cycles (*rings*) in the graph of instances and the channels between them. Links that share a
+//! cycle form one set, which graph theory calls a biconnected component.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,7 +10,7 @@ pub fn rings<N: Ord + Copy>(links: &[(N, N)]) -> Vec<usize> {
     let mut sets: Vec<usize> = (0..links.len()).collect();
     let in_tree = |link: usize| tree.values().any(|above| above.is_some_and(|above| above.link == link));
     for (number, (a, b)) in links.iter().enumerate().filter(|(number, _)| !in_tree(*number)) {
-        // Every other link closes one ring with the tree, and these rings tell all others.
+        // Each link outside the spanning tree closes one cycle, and those cycles determine all others.
         let (mut a, mut b) = (*a, *b);
         while a != b {
             let deeper = if depth(&tree, a) >= depth(&tree, b) { &mut a } else { &mut b };
@@ -21,7 +22,7 @@ pub fn rings<N: Ord + Copy>(links: &[(N, N)]) -> Vec<usize> {
     (0..links.len()).map(|link| find(&sets, link)).collect()
 }
 
-/// The way from a node toward the root of its tree.
+/// The edge from a node toward the root of its tree.
 #[derive(Clone, Copy)]
 struct Above<N> {
     node: N,
@@ -29,7 +30,7 @@ struct Above<N> {
     depth: usize,
 }
 
-/// None: a root.
+/// Maps each node to its edge toward the root, or to `None` for a root.
 type ParentTree<N> = BTreeMap<N, Option<Above<N>>>;
 
 fn depth<N: Ord>(tree: &ParentTree<N>, node: N) -> usize {

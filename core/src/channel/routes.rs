@@ -1,21 +1,21 @@
-//! Which way the changes of an instance go to those that have no channel with it.
+//! Computes the routes by which an instance's changes are relayed to instances that have no channel with it.
 //!
-//! Every instance takes the changes of an origin from exactly one of its neighbours: the one before it on
-//! the shortest way from the origin, the first by order among equals. So each change comes once, nothing
-//! goes round, and whoever has the configuration knows all ways.
+//! Each instance takes the changes of an origin from exactly one neighbour: its predecessor on the shortest
+//! path from that origin. Among equal paths, the first neighbour in sort order is chosen. Each change
+//! therefore arrives once and never loops, and every node can derive all routes from the configuration.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The ways between instances that replicate the same tables, over channels that go both ways.
+/// The routes between instances that replicate the same tables over two-way channels.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Routes<N> {
     edges: BTreeSet<(N, N)>,
-    /// (origin, target) -> the neighbour of the target on the way.
+    /// Maps an origin and a target to the neighbour from which the target gets that origin's changes.
     before: BTreeMap<(N, N), N>,
 }
 
 impl<N: Ord + Copy> Routes<N> {
-    /// Of all directions, as (from, to).
+    /// Computes the routes from all directions, each given as (from, to).
     pub fn new(directions: impl IntoIterator<Item = (N, N)>) -> Routes<N> {
         let edges: BTreeSet<(N, N)> = directions.into_iter().collect();
         let mut before = BTreeMap::new();
@@ -25,7 +25,7 @@ impl<N: Ord + Copy> Routes<N> {
             let mut level = reached.clone();
             while !level.is_empty() {
                 let mut next = BTreeSet::new();
-                // By the order of those who pass on: the first of them takes the target.
+                // Edges are sorted by their sender, so the first sender gets the target.
                 for (from, to) in edges.iter().filter(|(from, _)| level.contains(from)) {
                     if reached.insert(*to) {
                         before.insert((origin, *to), *from);
@@ -38,32 +38,32 @@ impl<N: Ord + Copy> Routes<N> {
         Routes { edges, before }
     }
 
-    /// Who hands the changes of `origin` to `target`; None: they do not get there.
+    /// The neighbour that sends the changes of `origin` to `target`, or `None` if they do not reach it.
     pub fn before(&self, origin: N, target: N) -> Option<N> {
         self.before.get(&(origin, target)).copied()
     }
 
-    /// The origins whose changes do not go from `from` to `to`, though that is a direction.
+    /// The origins whose changes reach `to` from another neighbour than `from`.
     pub fn elsewhere(&self, from: N, to: N) -> impl Iterator<Item = N> {
         let into = self.before.iter().filter(move |((_, target), _)| *target == to);
         into.filter(move |(_, before)| **before != from).map(|((origin, _), _)| *origin)
     }
 
-    /// Whether the instance passes on what others changed.
+    /// Whether the instance relays the changes of others.
     pub fn passes_on(&self, instance: N) -> bool {
         self.before.iter().any(|((origin, _), before)| *before == instance && *origin != instance)
     }
 
-    /// The neighbours of `from` whose changes, or what they pass on, it passes on to `to`.
+    /// The neighbours of `from` whose changes, own or relayed, it relays to `to`.
     pub fn behind(&self, from: N, to: N) -> BTreeSet<N> {
         let onward = self.before.iter().filter(|((_, target), before)| *target == to && **before == from);
         onward.filter_map(|((origin, _), _)| self.before(*origin, from)).collect()
     }
 
-    /// Two neighbours whose direction waits for itself: how far it has come depends on how far those
-    /// behind it have, and so on round a ring. Then nobody could tell what is still on its way.
+    /// Finds a direction whose progress depends on itself. A direction's progress depends on the directions
+    /// whose changes it relays. If that dependency forms a cycle, no node can tell what is still in transit.
     pub fn ring(&self) -> Option<(N, N)> {
-        // Directions that wait for nobody who waits go first; what is left waits in rings.
+        // Repeatedly remove the directions that depend on no remaining one. What is left depends on a cycle.
         let mut waiting = self.edges.clone();
         loop {
             let waits = |(from, to): &(N, N)| {

@@ -1,4 +1,5 @@
-//! The runs of applied units that a shard names in its marks.
+//! Tracks the *runs* that a shard reports in its marks. A run is a range of SCNs above the watermark that the
+//! shard has applied, and that a recovery must therefore skip.
 
 use crate::delivery::{Consistency, Unit};
 use crate::mark::ScnRange;
@@ -6,21 +7,22 @@ use crate::mark::gtids::{AppliedGtids, PulledGtid};
 use crate::mark::receipts::Receipt;
 use crate::scn::Scn;
 
-/// What one shard applied above the watermark, as its next mark will say it. Neighbours in the order
-/// of pulling become one run, so a shard that applies everything names a single one.
+/// What one shard has applied above the watermark, for its next mark. Units that were pulled one after
+/// another form one run, so a shard that applies everything has a single run.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ShardRuns {
-    /// Rising, not overlapping.
+    /// In ascending order, without overlaps.
     runs: Vec<Numbered>,
-    /// Of these units, and what the direction has passed.
+    /// The GTIDs of these units, and those that the direction's watermark has passed.
     gtids: AppliedGtids,
-    /// Rows go one by one, and those of an earlier transaction may be applied in part. That one has to come again whole, and
-    /// then all behind it: so only the watermark's GTIDs are said, and the others are doubted.
+    /// Rows are applied one by one, so an earlier transaction may be applied only in part. That one must be
+    /// received again, and so must all after it. Only the watermark's GTIDs then count as applied, and the
+    /// others are in doubt.
     splits: bool,
 }
 
-/// A run and the sequences of its first and last unit; None for runs read from a mark, whose units
-/// have no sequence in this life of the direction and so no known neighbours.
+/// A run with the sequence numbers of its first and last unit. A run that was read from a mark has none, so
+/// its neighbours are unknown.
 #[derive(Debug, Clone, Copy, PartialEq)]
 struct Numbered {
     run: ScnRange,
@@ -36,7 +38,7 @@ impl ShardRuns {
         ShardRuns { runs, gtids: AppliedGtids::default(), splits: consistency == Consistency::Row }
     }
 
-    /// Takes in what the direction has passed.
+    /// Adds the GTIDs that the direction's watermark has passed.
     pub fn follow(&mut self, passed: &AppliedGtids) {
         self.gtids.unite(passed);
     }
@@ -49,7 +51,8 @@ impl ShardRuns {
     /// Adds applied units, in any order.
     pub fn extend<'a>(&mut self, units: impl IntoIterator<Item = &'a Unit>) {
         let known = self.runs.len();
-        // Most follow each other, and then need no place each; but a run of a mark may lie between two neighbours.
+        // Most units follow each other and can be merged at once. But a run from a mark may lie between two
+        // of them.
         let all_numbered = self.runs.iter().all(|numbered| numbered.sequences.is_some());
         for unit in units {
             let header = &unit.delivery.transaction.header;
@@ -76,7 +79,7 @@ impl ShardRuns {
         &self.gtids
     }
 
-    /// As the mark carries them.
+    /// The runs as a mark stores them.
     pub fn to_vec(&self) -> Vec<ScnRange> {
         self.runs.iter().map(|numbered| numbered.run).collect()
     }
@@ -87,13 +90,13 @@ impl Numbered {
         Numbered { run: ScnRange::of(unit.scn), sequences: Some((unit.sequence, unit.sequence)) }
     }
 
-    /// Whether `later` begins with the neighbour of the last unit here.
+    /// Whether `later` starts with the unit right after this run's last one.
     fn is_followed_by(&self, later: &Numbered) -> bool {
         let (Some((_, last)), Some((first, _))) = (self.sequences, later.sequences) else { return false };
         first == last + 1
     }
 
-    /// Takes `later` in if it follows without a gap, or repeats what is here.
+    /// Merges `later` into this run if it follows without a gap or overlaps it. Returns whether it did.
     fn absorb(&mut self, later: &Numbered) -> bool {
         let (Some((first, last)), Some((later_first, later_last))) = (self.sequences, later.sequences) else {
             return self.run == later.run;

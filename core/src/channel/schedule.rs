@@ -1,8 +1,12 @@
-//! The scheduler of a direction: what is pulled goes in, what each shard is to apply comes out.
+//! The scheduler of a direction. It takes the pulled transactions, and decides which shard applies each unit
+//! and when.
 //!
-//! Two units that share a key are applied in the order of pulling, always: they are in one group, or
-//! in one shard's queue (first in, first out), or the later one waits. So are a unit in which a row
-//! comes or goes and one in which a child of that row does. All others may pass each other. Statements are barriers; the parts of a large transaction go alone.
+//! Two units that share a key are always applied in the order in which they were pulled. They are in one
+//! group, or in one shard's queue, or the later one waits. The same holds for a unit that inserts or deletes
+//! a parent row and a unit that changes a reference to that row. All other units may overtake each other. A
+//! DDL statement is a barrier, and the parts of a large transaction are applied alone.
+//!
+//! Units are scheduled in *windows*, which are slices from the front of the pending transactions.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -31,8 +35,8 @@ mod in_flight;
 use handout::Handout;
 use in_flight::InFlight;
 
-/// Where a backlog is spread over many tables, shards get so many times as much: each table costs the target something
-/// in every transaction, so more is committed together.
+/// If a backlog is spread over many tables, the limits for the shards are multiplied by this. Each table has
+/// a fixed cost in every transaction at the target, so larger batches pay off.
 const SPREAD_TIMES: u64 = 4;
 
 /// A shard of a direction, counted from 0.
@@ -45,20 +49,22 @@ pub struct ScheduleConfig {
     pub consistency: Consistency,
     /// Shards of the direction, 1 to 256.
     pub shards: u16,
-    /// Most units that are joined at a time.
+    /// The maximum number of units in a window.
     pub window_units_max: usize,
-    /// Most rows in them; a single transaction may have more.
+    /// The maximum number of rows in a window. A single transaction may have more.
     pub window_rows_max: usize,
-    /// Most bytes of raw rows in them; a single transaction may have more.
+    /// The maximum number of raw row bytes in a window. A single transaction may have more.
     pub window_bytes_max: usize,
-    /// Once every shard has so many rows, no more are handed out: the keys of what is with the shards are looked up for
-    /// each row, which is quick only while they are few. Four times as many where they are spread over many tables.
+    /// No more rows are handed out once every shard has this many, or four times as many if they are spread
+    /// over many tables. Each new row is looked up among the keys in flight, which is fast only while those
+    /// are few.
     pub enough_rows: u64,
-    /// Most units handed out above the watermark, or four times as many likewise. Bounds the runs that marks carry.
+    /// The maximum number of units that are handed out above the watermark, or four times as many if they are
+    /// spread over many tables. This limits the runs in a mark.
     pub above_watermark_max: u64,
-    /// With so many tables in a window, each shard gets tables of its own.
+    /// If a window has this many tables, each shard gets its own tables.
     pub many_tables: usize,
-    /// The tables that the channel replicates: whose destructive statements stop it.
+    /// The tables that the channel replicates. A destructive statement on one of them stops the direction.
     pub tables: TableFilter,
 }
 
@@ -73,17 +79,16 @@ pub struct ShardUnits {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pushed {
     Taken,
-    /// It does not rise above what was pushed before: a link delivered it again. Its bytes are
-    /// free at once.
+    /// Its SCN is not above the last one, so the link has delivered it again. Its credit is freed at once.
     Repeated,
-    /// A part of a large transaction without the parts before it, or something else amid its parts.
-    /// Not taken: pull again from the watermark, with a new scheduler.
+    /// It is a part of a large transaction whose earlier parts are missing, or it interrupts such parts. The
+    /// caller must pull again from the watermark, with a new scheduler.
     Broken,
 }
 
 #[derive(Debug)]
 pub struct Scheduler {
-    /// Open, unless it is given a limit or shut.
+    /// It is open until the caller sets a limit or shuts it.
     pub throttle: Throttle,
     config: ScheduleConfig,
     tracker: Tracker,
@@ -96,30 +101,31 @@ pub struct Scheduler {
     waiting: VecDeque<Vec<Unit>>,
     /// How often the waiting groups use each key.
     waiting_keys: KeyMap<Uses>,
-    /// Alone takes groups that have waited, while many do. Spread over the shards, they would each time have the next
-    /// ones wait again, and a backlog with hot rows be committed ten transactions at a time.
+    /// While many groups are waiting, only this shard takes them. Spreading them over all shards would make
+    /// the next ones wait again, and a backlog with hot rows would be committed about ten transactions at a
+    /// time.
     untangler: Option<ShardId>,
-    /// A key that a waiting group has was released.
+    /// A key that a waiting group needs has been released.
     look_again: bool,
     in_flight: InFlight,
-    /// The last window with more behind it was spread over many tables.
+    /// The last window of a backlog was spread over many tables.
     is_spread: bool,
-    /// Sequence of the large transaction whose parts are with a shard: nothing else is, until all of
-    /// them are acknowledged.
+    /// The sequence number of the large transaction that a shard is applying. Nothing else is handed out
+    /// until all its parts are acknowledged.
     alone: Option<u64>,
-    /// Bytes of the parts with the shard, in order: they are freed as each part is acknowledged,
-    /// before the transaction is.
+    /// The sizes of the parts that the shard has, in order. Each is freed when its part is acknowledged,
+    /// before the transaction commits.
     part_bytes: VecDeque<u64>,
     /// The large transaction whose parts are being pushed.
     large: Option<Large>,
-    /// At the statement at the head of what is pending.
+    /// The direction has stopped at the first pending item, which is a statement.
     stopped: bool,
     freed_bytes: u64,
-    /// The source's node stands still for want of credit, and nothing came since.
+    /// The source's node is waiting for flow-control credit, and nothing has arrived since.
     source_waits: bool,
 }
 
-/// What is pulled and not yet handed out, with the sequence of its first unit.
+/// Something that was pulled and is not yet handed out, with the sequence number of its first unit.
 #[derive(Debug)]
 enum Pending {
     Whole(Arc<Delivery>, u64),
@@ -134,7 +140,7 @@ struct Large {
     scn: Scn,
     /// Index of the part that comes next.
     next: u32,
-    /// None: the transaction is applied already, its parts are skipped.
+    /// `None` if the transaction is applied already, so that its parts are skipped.
     sequence: Option<u64>,
 }
 
@@ -163,7 +169,8 @@ impl Scheduler {
         }
     }
 
-    /// Is told of each delivery as the link brings it, before anybody asks whether it [was applied](Scheduler::was_applied).
+    /// Call this for each delivery as it arrives from the link, before asking whether it [was
+    /// applied](Scheduler::was_applied).
     pub fn arrives(&mut self, header: &TransactionHeader) -> RepeatVerdict {
         self.repeats.arrives(header)
     }
@@ -212,17 +219,18 @@ impl Scheduler {
         Pushed::Taken
     }
 
-    /// An overtaken node may have more of the epoch before, and send it after a recovery: that would be applied twice, or
-    /// not at all where a run spans it. So nothing of an epoch is applied until the watermark is at its beginning.
+    /// Makes a new epoch wait until the watermark has reached its start. A replaced node may have more
+    /// changes of the previous epoch, and send them after a recovery. They would otherwise be applied twice,
+    /// or not at all if a run spans them.
     fn enter_epoch_of(&mut self, scn: Scn) {
-        // Without a watermark it is not known where in its epoch the direction begins.
+        // Without a watermark, it is not known where in its epoch the direction starts.
         if scn.epoch > self.newest.epoch && self.newest != Scn::ZERO {
             self.tracker.passed(scn.epoch_start(), Micros::ZERO);
             self.wait_for_watermark();
         }
     }
 
-    /// What is pushed from now on is too far until the watermark is here.
+    /// Holds back everything that is pushed from now on until the watermark has reached this point.
     fn wait_for_watermark(&mut self) {
         self.tracker.leave_gap(self.config.above_watermark_max * SPREAD_TIMES);
     }
@@ -230,15 +238,16 @@ impl Scheduler {
     fn took(&mut self, transaction: &Transaction) {
         self.newest = transaction.header.scn;
         let Some(scn) = transaction.completes() else { return };
-        // What it repeats may be with a shard still, and in no mark. A recovery would else take this for applied by a
-        // run that spans it, or apply it behind later changes.
+        // The original of this repeat may still be with a shard, and in no mark. Without the wait, a recovery
+        // could take the repeat for applied because a run spans it, or apply it after later changes.
         if self.repeats.contains(scn) {
             self.wait_for_watermark();
         }
         self.repeats.scheduled(&transaction.header, self.tracker.next_sequence());
     }
 
-    /// Takes a statement that is nothing to the shards. While one `is_open`, the watermark stays below it.
+    /// Takes a statement that the shards have nothing to do with. If it `is_open`, the watermark stays below
+    /// it.
     pub fn push_statement(&mut self, delivery: &Delivery, bytes: u64, is_open: bool) {
         let header = &delivery.transaction.header;
         self.freed_bytes += bytes;
@@ -254,12 +263,12 @@ impl Scheduler {
         self.took(&delivery.transaction);
     }
 
-    /// The newest transaction of which anything was applied in an earlier life of the direction.
+    /// The newest transaction of which anything was applied before the last recovery.
     pub fn applied_before(&self) -> Scn {
         self.recovered.newest().transaction()
     }
 
-    /// The SCN behind which a chunk would go now; None: amid a large transaction.
+    /// The SCN after which a chunk would be placed now, or `None` in the middle of a large transaction.
     pub fn pushed_to(&self) -> Option<Scn> {
         self.large.is_none().then_some(self.newest.transaction())
     }
@@ -270,8 +279,8 @@ impl Scheduler {
         self.pending.push_back(Pending::Chunk(chunk));
     }
 
-    /// Says what the target's node takes the time for. A source may be ahead of it by no more than a commit may be of
-    /// its own clock.
+    /// Sets the current time of the target's node. A source's time may be ahead of it only as far as a commit
+    /// may be ahead of its own server's clock.
     pub fn clock_reads(&mut self, now: Micros) {
         self.tracker.no_later_than(now.plus(JUMP_MAX_US));
     }
@@ -306,28 +315,29 @@ impl Scheduler {
         }
     }
 
-    /// All units go to one shard, first in, first out: their order needs no further care.
+    /// Whether all units go to one shard's queue, which keeps them in order by itself.
     fn has_one_queue(&self) -> bool {
         self.config.consistency == Consistency::Ordered || self.config.shards == 1
     }
 
-    /// How many times as much as usual the shards may have.
+    /// The factor by which the limits for the shards are multiplied.
     fn times(&self) -> u64 {
         if self.is_spread { SPREAD_TIMES } else { 1 }
     }
 
-    /// The sequence from which on units are too far above the watermark.
+    /// The first sequence number that is too far above the watermark.
     fn too_far(&self) -> u64 {
         self.tracker.oldest_open() + self.config.above_watermark_max * self.times()
     }
 
-    /// What may be handed to the shards now. A shard that has nothing need not wait until it is worked out what it and
-    /// the others get besides.
+    /// The units that may be handed to the shards now. They are computed lazily, so that an idle shard can
+    /// start before the rest is scheduled.
     pub fn poll(&mut self) -> impl Iterator<Item = ShardUnits> {
         std::iter::from_fn(|| Some(self.hand_out_some()).filter(|some| !some.is_empty())).flatten()
     }
 
-    /// What may be handed out, or what a shard gets that had nothing; empty: no more may be.
+    /// Schedules units until an idle shard has got some, or no more may be handed out. An empty result means
+    /// the latter.
     pub fn hand_out_some(&mut self) -> Vec<ShardUnits> {
         let mut out = Handout::default();
         let busy = self.in_flight.busy();
@@ -361,7 +371,8 @@ impl Scheduler {
         out.assignments
     }
 
-    /// Whether the next rows wait for the throttle. Those of a transaction that is begun never do: it holds locks.
+    /// Whether the next rows wait for the throttle. The parts of a transaction that has started never do,
+    /// because it holds locks.
     pub fn is_throttled(&self) -> bool {
         !self.throttle.is_open()
             && match self.pending.front() {
@@ -371,7 +382,7 @@ impl Scheduler {
             }
     }
 
-    /// The statement that the direction stands at, once everything before it is applied.
+    /// The statement at which the direction has stopped, once everything before it is applied.
     pub fn stopped(&self) -> Option<&Arc<Delivery>> {
         match self.pending.front() {
             Some(Pending::Statement(delivery, _)) if self.stopped => Some(delivery),
@@ -388,7 +399,7 @@ impl Scheduler {
         AllApplied { watermark: self.watermark(), gtids }
     }
 
-    /// What the node keeps of this life, in which the shards have `committed` these last.
+    /// The position for the node to store. `committed` has each shard's last commit since the recovery.
     pub fn stored_watermark(&self, epoch: Epoch, committed: Vec<Scn>) -> StoredWatermark {
         let Watermark { scn: watermark, time } = self.watermark();
         StoredWatermark {
@@ -420,13 +431,13 @@ impl Scheduler {
         self.drained() && self.pending.is_empty()
     }
 
-    /// Notes that the source's node stands still until it gets credit.
+    /// Notes that the source's node is waiting for flow-control credit.
     pub fn source_waits(&mut self) {
         self.source_waits = true;
     }
 
-    /// Whether more should be on its way than may be now: the source's node waits for credit while a shard has less to do
-    /// than it could commit together. Said once each time.
+    /// Whether the source should get a larger credit window, because it is waiting for credit while a shard
+    /// has too little for a full batch. This returns true only once for each wait.
     pub fn take_wants_more(&mut self) -> bool {
         let half = (self.config.enough_rows * self.times() / 2).max(1);
         let is_short = self.pending.is_empty() && !self.in_flight.all_have(half);

@@ -1,8 +1,8 @@
-//! When a direction that waits for a database, or for a link, counts as stopped.
+//! Decides when a direction that is waiting for a database or a network link is reported as stalled.
 
 use std::time::Duration;
 
-/// Longer than a node takes to stand in for another, which needs nobody.
+/// This is longer than a takeover by another node, which needs no operator.
 pub const STALLED_AFTER: Duration = Duration::from_secs(10);
 
 /// Times one direction's wait.
@@ -13,8 +13,8 @@ pub struct StallTimer<Progress> {
 }
 
 impl<Progress: PartialEq> StallTimer<Progress> {
-    /// Whether it has waited for [`STALLED_AFTER`] at one `progress`: while it applies what it had fetched, changes arrive.
-    /// `now` is from any one moment on, by a clock that only goes forward.
+    /// Whether the direction has waited for [`STALLED_AFTER`] without any change of `progress`. It is not
+    /// stalled while it still applies what it had fetched. `now` is from any monotonic clock.
     pub fn look(&mut self, waits: bool, progress: Progress, now: Duration) -> bool {
         let since = self.since.filter(|_| self.progress == progress).unwrap_or(now);
         *self = StallTimer { progress, since: waits.then_some(since) };

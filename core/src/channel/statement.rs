@@ -1,5 +1,8 @@
-//! The statement of the source that a direction stands at: whether it matters at the target, and what an operator
-//! can do about it.
+//! Handles a statement of the source that stops a direction, such as a `TRUNCATE` that the channel does not
+//! replicate.
+//!
+//! It works out what the statement would remove at the target, and builds the stop's message with the
+//! commands that let an operator continue.
 
 use crate::binlog::classify::{ALL_TABLES, Statement, classify};
 use crate::binlog::missing_rows::lacks_columns;
@@ -16,8 +19,8 @@ use crate::transaction::Ddl;
 /// Most characters of a statement that a reason quotes.
 const QUOTED_CHARS_MAX: usize = 200;
 
-/// What a statement takes away at the target, by the names of there. Where there is nothing of it, the statement is no
-/// matter.
+/// What a statement would remove at the target, by the target's names. If the target has none of it, the
+/// statement can be skipped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Taken {
     /// These tables; `*` stands for all of a schema.
@@ -26,19 +29,20 @@ pub enum Taken {
     Rows(TableName),
 }
 
-/// A direction, as its operator names it.
+/// The settings of a direction that the message needs.
 #[derive(Debug, Clone, Copy)]
 pub struct Direction<'a> {
     pub channel: &'a str,
     /// Full name of the target.
     pub target: &'a str,
-    /// By the source's names.
+    /// The channel's tables, by the source's names.
     pub tables: &'a TableFilter,
     pub transforms: &'a Transforms,
 }
 
 impl Direction<'_> {
-    /// What the statement would take away at the target; None: more than can be seen there, or it also brings rows.
+    /// What the statement would remove at the target. Returns `None` if the target cannot show all its
+    /// effects, or if it also adds rows.
     pub fn taken_by(&self, statement: &Ddl) -> Option<Taken> {
         let mut tokens = SqlTokens::new(&statement.statement);
         let mut tables = self.tables_of(statement);
@@ -56,7 +60,8 @@ impl Direction<'_> {
     fn tables_of(&self, statement: &Ddl) -> Vec<TableName> {
         let chosen = |name: &&TableName| may_be_chosen(self.tables, name);
         let mut tables: Vec<&TableName> = statement.tables.iter().filter(chosen).collect();
-        // It came as it concerns the channel: the source's server compares names in another way.
+        // The statement was sent because it concerns the channel, so the source's server must compare names
+        // differently.
         if tables.is_empty() {
             tables = statement.tables.iter().collect();
         }
@@ -119,7 +124,7 @@ impl Direction<'_> {
         one_line(&sentences.into_iter().flatten().flat_map(|one| [". ".to_owned(), one]).collect::<String>())
     }
 
-    /// The statement as it can be typed at the target; None: a line does not hold it.
+    /// The statement as an operator can type it at the target, or `None` if it does not fit on one line.
     fn like_at_target(&self, statement: &Ddl) -> Option<String> {
         let names =
             |tables: &[TableName]| tables.iter().map(TableName::quoted).collect::<Vec<_>>().join(", ");

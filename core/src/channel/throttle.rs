@@ -1,31 +1,32 @@
-//! What holds a direction back for the target's sake: `limit` and `replica_lag_max`.
+//! Slows a direction down to protect its target, according to the settings `limit` and `replica_lag_max`.
 //!
-//! Times are since any one moment, by a clock that is never set.
+//! Times are from any monotonic clock.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::gtid::GtidPosition;
 
-/// So much of a pause is made up for: timers are late.
+/// Up to this much unused time is made up for afterwards, because timers fire late.
 const BURST: Duration = Duration::from_millis(250);
 
-/// Most that is handed to the shards in a second, each at least 1; None: any.
+/// The most that is handed to the shards in a second. Each limit is at least 1, and `None` means unlimited.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RateLimit {
     pub rows: Option<u64>,
-    /// Of row events, as the binlog has them.
+    /// The size of the row events in the binlog.
     pub bytes: Option<u64>,
 }
 
-/// A transaction is never split for it: it goes whole, and the next waits the longer.
+/// Enforces a rate limit. A transaction is never split. It is handed out whole, and the next one waits
+/// longer.
 #[derive(Debug, Default)]
 pub struct Throttle {
     limit: RateLimit,
     now: Duration,
-    /// When what was handed out is paid for.
+    /// The time at which the limit has caught up with what was handed out.
     paid_at: Duration,
-    /// Nothing goes, whatever the limit.
+    /// Nothing is handed out, whatever the limit.
     pub is_shut: bool,
 }
 
@@ -51,12 +52,14 @@ impl Throttle {
     }
 }
 
-/// What a primary had committed when. A replica's own idea of its lag is none while it is stopped, or cut off.
+/// The recent GTID positions of a primary, for measuring the lag of its replicas. A replica does not report
+/// its own lag while it is stopped or disconnected.
 #[derive(Debug, Default)]
 pub struct PrimaryTrail(VecDeque<(Duration, GtidPosition)>);
 
 impl PrimaryTrail {
-    /// Notes what it has `now`. Gives what it had `lag_max` ago, which its replicas must have; None: not known yet.
+    /// Records the primary's position `now`. Returns its position `lag_max` ago, which its replicas must have
+    /// reached, or `None` if that is not known yet.
     pub fn note(&mut self, now: Duration, gtids: GtidPosition, lag_max: Duration) -> Option<&GtidPosition> {
         self.0.push_back((now, gtids));
         let due = self.0.partition_point(|(at, _)| *at + lag_max <= now).checked_sub(1)?;

@@ -1,4 +1,5 @@
-//! Keeps the order in which things were pulled, and finds the watermark in it.
+//! Computes a direction's watermark. Shards finish units in any order, so this remembers the order of pulling
+//! and advances the watermark over the finished transactions at its front.
 
 use std::collections::VecDeque;
 
@@ -6,7 +7,7 @@ use crate::mark::gtids::AppliedGtids;
 use crate::scn::Scn;
 use crate::time::Micros;
 
-/// Where a direction stands: everything its source committed up to `scn` (inclusive) is applied or
+/// How far a direction has come. Everything that its source committed up to `scn` (inclusive) is applied or
 /// skipped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Watermark {
@@ -15,11 +16,11 @@ pub struct Watermark {
     pub time: Micros,
 }
 
-/// What all shards' marks say of a direction.
+/// The progress of a direction, which every shard includes in its marks.
 #[derive(Debug, Clone)]
 pub struct AllApplied {
     pub watermark: Watermark,
-    /// Up to the watermark, and what the marks said when the direction was recovered.
+    /// The GTIDs up to the watermark, and those that the marks had at the last recovery.
     pub gtids: AppliedGtids,
 }
 
@@ -31,7 +32,7 @@ pub struct Tracker {
     /// What is not below the watermark yet, in the order of pulling. The first is never complete.
     open: VecDeque<Pulled>,
     next_sequence: u64,
-    /// No source time is later.
+    /// The upper limit for the watermark's time.
     latest: Micros,
 }
 
@@ -40,7 +41,7 @@ pub struct Tracker {
 struct Pulled {
     scn: Scn,
     time: Micros,
-    /// Sequence of its first unit; its others follow.
+    /// The sequence number of its first unit. The others follow consecutively.
     first: u64,
     units: u32,
     /// Units that are not applied yet.
@@ -53,8 +54,8 @@ impl Tracker {
         Tracker { watermark, open: VecDeque::new(), next_sequence: 0, latest: Micros(u64::MAX) }
     }
 
-    /// Says what time no source has reached yet: one whose clock is ahead, or a session that sets its own, would
-    /// else be taken to have been passed up to then, for as long.
+    /// Limits the watermark's time. Otherwise a source whose clock is ahead, or a session that sets its own
+    /// time, would make the direction seem up to date until that time.
     pub fn no_later_than(&mut self, latest: Micros) {
         self.latest = latest;
     }
@@ -85,7 +86,7 @@ impl Tracker {
         }
     }
 
-    /// Leaves so many sequences out.
+    /// Skips this many sequence numbers.
     pub fn leave_gap(&mut self, sequences: u64) {
         self.next_sequence += sequences;
     }
@@ -94,8 +95,8 @@ impl Tracker {
         self.next_sequence
     }
 
-    /// Notes that the unit is applied. Gives the bytes of its transaction if it was the last of it,
-    /// else 0.
+    /// Notes that the unit is applied. Returns the bytes of its transaction if that is now complete, and
+    /// otherwise 0.
     pub fn applied(&mut self, sequence: u64) -> u64 {
         let at = self.place_of(sequence);
         let pulled = &mut self.open[at];
@@ -111,8 +112,7 @@ impl Tracker {
 
     /// The entry of the transaction with this unit.
     fn place_of(&self, sequence: u64) -> usize {
-        // Where each transaction has one unit, which is the rule, it is as far from the first entry as their
-        // sequences are.
+        // Usually each transaction has one unit, so the difference of the sequence numbers is the index.
         let guess = sequence.saturating_sub(self.oldest_open()) as usize;
         if self.open.get(guess).is_some_and(|pulled| pulled.first == sequence && pulled.units > 0) {
             return guess;

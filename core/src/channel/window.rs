@@ -1,18 +1,19 @@
-//! Joins the units of a window that must stay in order into groups.
+//! Splits a window of units into groups that can be applied independently, using union-find over the keys
+//! that they use.
 
 use crate::channel::keys::{Use, for_each_referred, for_each_use};
 use crate::delivery::Unit;
 use crate::key_hash::KeyMap;
 
-/// A unit whose rows have a key.
+/// The first unit that uses a key for its own rows.
 struct Owner {
     unit: u32,
-    /// A row with the key comes or goes, in this unit or in another one of its group.
+    /// Some unit of its group inserts or deletes a row with the key.
     changes: bool,
 }
 
-/// Joins units whose uses of keys conflict, directly or through each other, into groups: in the order of pulling, the
-/// groups in that of their first units. No unit conflicts with one of another group.
+/// Groups the units whose uses of keys conflict, directly or through others. Each group keeps the order of
+/// pulling, and the groups are ordered by their first units.
 pub fn join(units: Vec<Unit>) -> Vec<Vec<Unit>> {
     let mut sets: Vec<u32> = (0..units.len() as u32).collect();
     let rows: usize = units.iter().map(|unit| unit.rows.len()).sum();
@@ -62,6 +63,6 @@ fn root_of(sets: &mut [u32], mut index: u32) -> u32 {
 
 fn unite(sets: &mut [u32], a: u32, b: u32) {
     let (a, b) = (root_of(sets, a), root_of(sets, b));
-    // The older one represents: groups come out in the order of their first units.
+    // The older unit becomes the representative, so that groups come out in the order of their first units.
     sets[a.max(b) as usize] = a.min(b);
 }

@@ -1,4 +1,5 @@
-//! The tables in which migration frameworks record what they have run.
+//! Recognizes the tables in which migration frameworks record what they have run. A write to such a table
+//! must not overtake a held statement, or the target would list a migration that has not run there.
 
 use crate::tables::{NameCase, TableFilter, TableName};
 

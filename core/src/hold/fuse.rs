@@ -1,7 +1,8 @@
-//! How many rows each table has lost within a minute of its source's time.
+//! The mass-delete guard (the setting named "fuse"), which holds a table that loses too many rows within a
+//! minute of its source's time.
 //!
-//! A row that comes makes up for one that went, so a table that is a queue loses nothing. How many a table has is asked
-//! only when it has lost more than the fuse's count, and then no further than decides it.
+//! An insert makes up for a delete, so a table that is used as a queue loses nothing. A table's rows are
+//! counted only once its losses exceed the guard's row limit, and only as far as the decision needs.
 
 mod cascades;
 
@@ -14,27 +15,28 @@ use crate::time::Micros;
 use crate::transaction::{RowKind, Rows};
 pub use cascades::CascadeFuse;
 
-/// Losses count together for so long, in microseconds.
+/// Deletes are added up over this period, in microseconds.
 pub const MINUTE_US: u64 = 60_000_000;
 const SECOND_US: u64 = 1_000_000;
 
-/// A table is held that loses more than both.
+/// A table is held if its losses exceed both limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FuseLimit {
-    /// Of its rows, in hundredths; 1 to 99.
+    /// A percentage of its rows, from 1 to 99.
     pub percent: u64,
     pub rows: u64,
 }
 
-/// A table would have lost more than the fuse's count: whether that is more than its share hangs on its size.
+/// A table's losses that exceed the row limit. Whether they also exceed the percentage depends on the table's
+/// size.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Losses {
     pub at: BlownFuse,
-    /// With the transaction that is asked about.
+    /// The rows lost, including those of the current transaction.
     pub lost: u64,
-    /// Of these, what the target has committed.
+    /// How many of those deletes the target has committed.
     gone: u64,
-    /// Whether the table has more rows than this does not matter.
+    /// Counting the table's rows may stop at this number.
     pub count_to: u64,
 }
 
@@ -42,19 +44,19 @@ pub struct Losses {
 pub struct Fuse {
     limit: FuseLimit,
     tables: BTreeMap<TableName, TableLosses>,
-    /// What is pulled again up to here (inclusive) was counted.
+    /// Changes up to this SCN (inclusive) have been counted, and are ignored if they are pulled again.
     counted_to: Scn,
-    /// Times of commits do not always rise.
+    /// The latest commit time so far. Commit times do not always rise.
     now: Micros,
 }
 
 #[derive(Debug, Clone, Default)]
 struct TableLosses {
-    /// By the second, the oldest first.
+    /// The rows lost in each second, the oldest first.
     seconds: VecDeque<(Micros, u64)>,
-    /// What its size allows, until when.
+    /// How many rows its size allows it to lose, and until when that number is valid.
     allowed: (u64, Micros),
-    /// A large transaction, and what its parts so far took.
+    /// The current transaction, and how many rows its parts have deleted so far.
     open: (Scn, u64),
 }
 
@@ -94,12 +96,13 @@ impl Fuse {
         Fuse { limit, tables: BTreeMap::new(), counted_to: Scn::ZERO, now: Micros::ZERO }
     }
 
-    /// Forgets the tables that another line has now.
+    /// Forgets the tables that now belong to another queue.
     pub fn keep(&mut self, is_own: impl Fn(&TableName) -> bool) {
         self.tables.retain(|table, _| is_own(table));
     }
 
-    /// Counts the rows of the tables that `counts`; or counts nothing, and says what must be known first.
+    /// Counts the rows of the tables that `counts` accepts. If a table's size must be known first, this
+    /// counts nothing and returns that table's losses.
     pub fn admit(
         &mut self,
         rows: &Rows,
@@ -123,7 +126,7 @@ impl Fuse {
         None
     }
 
-    /// None: the table may lose `more` rows in this transaction, whatever its size.
+    /// Returns `None` if the table may lose `more` rows in this transaction, whatever its size.
     fn exceeding(&mut self, name: &TableName, more: u64, (scn, time): (Scn, Micros)) -> Option<Losses> {
         let table = self.tables.entry(name.clone()).or_default();
         let before = table.lost(self.now);
@@ -137,7 +140,7 @@ impl Fuse {
         })
     }
 
-    /// `net` is how many more rows go than come in this transaction.
+    /// `net` is the number of deletes minus the number of inserts in this transaction.
     fn count(&mut self, name: &TableName, net: i64, scn: Scn) {
         if net > 0 {
             self.tables.entry(name.clone()).or_default().lose(net.unsigned_abs(), scn, self.now);
@@ -146,7 +149,7 @@ impl Fuse {
         }
     }
 
-    /// Whether the losses are too many, where the table has so many rows at the target now.
+    /// Whether the losses trip the guard, given that the table now has this many rows at the target.
     pub fn blows(&mut self, losses: &Losses, rows: u64) -> bool {
         let allowed = (rows + losses.gone) * self.limit.percent / 100;
         self.tables.entry(losses.at.table.clone()).or_default().allowed = (allowed, self.now.plus(MINUTE_US));
@@ -154,7 +157,7 @@ impl Fuse {
     }
 }
 
-/// For each of the tables, how many more rows go than come.
+/// For each table, the number of deletes minus the number of inserts.
 fn net_losses(rows: &Rows) -> impl Iterator<Item = i64> {
     let mut net: smallvec::SmallVec<[i64; 4]> = smallvec::smallvec![0; rows.tables.len()];
     // The site that makes a correction has counted it.

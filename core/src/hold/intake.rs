@@ -1,6 +1,9 @@
-//! What a line lets in of what it pulls, and when: it stands between the pull and the scheduler.
+//! The intake of a queue, which sits between the pull and the scheduler and decides which changes are
+//! admitted, and when.
 //!
-//! It keeps the order of pulling. What waits here holds its credit, so no more piles up than a pull may have under way.
+//! It removes the rows of other queues' tables, enforces the channel's delay and the mass-delete guard, and
+//! stops at a *gate* when something must be decided first. It keeps the order of pulling. Waiting changes
+//! keep their flow-control credit, so no more can pile up than a pull may have in transit.
 
 mod discards;
 mod order;
@@ -26,42 +29,42 @@ pub use order::{Dependence, DependentChange};
 pub use statement::ArrivedStatement;
 use statement::Route;
 
-/// Whose intake it is.
+/// The settings of one queue's intake.
 #[derive(Debug, Clone)]
 pub struct IntakeRules {
     pub policy: DdlPolicy,
     pub source: InstanceId,
-    /// The direction's.
+    /// What the direction fetches from its source.
     pub filter: RowFilter,
     pub lines: SideLines,
-    /// None: the main line's.
+    /// The queue that this intake belongs to. `None` is the main queue.
     pub own: Option<LineId>,
-    /// The transactions and single rows that an operator skipped in this line.
+    /// The transactions and single rows that an operator skipped in this queue.
     pub skipped: BTreeSet<Scn>,
-    /// Empty in a side line.
+    /// This is empty in a held-table queue.
     pub parents: HeldParents,
     pub migration_tables: MigrationTables,
 }
 
-/// What goes in, and on to the scheduler. With each delivery go the bytes of its credit.
+/// An item that passes through the intake to the scheduler. Each delivery comes with the bytes of its credit.
 #[derive(Debug, Clone)]
 pub enum Arrival {
     Delivery(Arc<Delivery>, u64),
-    /// Everything up to here has come; the source's time there.
+    /// Everything up to this SCN has arrived. The time is the source's at that point.
     Progress(Scn, Micros),
     /// A statement that leaves nothing to do.
     Settled(Arc<Delivery>, u64),
-    /// One that is to be tried again: rows pass it, the watermark does not.
+    /// A statement that will be retried. Later rows may overtake it, but the watermark may not.
     Deferred(Arc<Delivery>, u64),
 }
 
-/// What must be known before anything more goes in. It is asked once all before it is applied.
+/// What must be decided before anything more is admitted. It is decided once all earlier changes are applied.
 #[derive(Debug, Clone)]
 pub enum Gate {
     Statement(Arc<ArrivedStatement>),
-    /// A statement that is about another line's tables too.
+    /// A statement that also affects the tables of another queue.
     Shared(Arc<ArrivedStatement>),
-    /// A change in the main line that must not overtake held tables.
+    /// A change in the main queue that must not overtake held tables.
     Depends(DependentChange),
     Losses(Losses),
     Blown(BlownFuse),
@@ -71,35 +74,36 @@ pub enum Gate {
 
 #[derive(Debug)]
 pub struct Intake {
-    /// Nothing behind this (inclusive) goes in.
+    /// Nothing after this SCN is admitted.
     pub until: Option<Scn>,
-    /// Nor does this, or what follows it.
+    /// Nothing from this SCN on is admitted.
     pub before: Option<Scn>,
-    /// The same for a change about which an operator must decide.
+    /// Like `before`, for a change about which an operator must decide.
     pub stops_at: Option<Scn>,
-    /// No later transaction that writes to a migration table goes in.
+    /// No later transaction that writes to a migration table is admitted.
     pub bookkeeping_until: Option<Scn>,
-    /// A change goes in so long after its commit, in microseconds.
+    /// A change is admitted this long after its commit, in microseconds.
     pub delay_us: u64,
     pub fuse: Option<Fuse>,
     rules: Option<IntakeRules>,
     orders: Vec<LineOrder>,
-    /// Each with its time at the source.
+    /// The waiting items, each with its time at the source.
     queue: VecDeque<(Arrival, Micros)>,
     gate: Option<Gate>,
-    /// The statement of the transaction with this SCN is dealt with.
+    /// The statement of the transaction with this SCN has been handled.
     opened: Scn,
-    /// A statement is to be tried again, so no later one may run.
+    /// A statement will be retried, so no later one may run.
     defers: bool,
     heartbeat: Micros,
-    /// The newest transaction that went in.
+    /// The newest transaction that was admitted.
     admitted: Scn,
     /// Skipped rows are recorded up to the frame with this SCN (inclusive).
     recorded_to: Scn,
 }
 
 impl Intake {
-    /// Behind the watermark. Without `rules` all goes in as it comes.
+    /// An intake that starts after the watermark. Without `rules`, it never stops at a gate and removes no
+    /// rows.
     pub fn new(rules: Option<IntakeRules>, watermark: Scn, mut fuse: Option<Fuse>) -> Intake {
         let own = rules.as_ref().and_then(|rules| rules.lines.get(rules.own?));
         let orders = own.map(|line| line.orders.clone()).unwrap_or_default();
@@ -125,7 +129,7 @@ impl Intake {
         }
     }
 
-    /// Takes what the pull brought at `now`.
+    /// Adds an item that the pull has delivered at the time `now`.
     pub fn push(&mut self, arrival: Arrival, now: Micros) {
         let committed = match &arrival {
             Arrival::Delivery(delivery, _) => match delivery.transaction.header.body {
@@ -146,7 +150,8 @@ impl Intake {
         self.queue.push_back((arrival, committed.max(self.heartbeat).min(now)));
     }
 
-    /// The next that goes in; None: nothing does now. `was_applied`: in an earlier life of the line.
+    /// The next item to admit, or `None` if there is none now. `was_applied` tells whether a change was
+    /// applied before the last recovery.
     pub fn next(&mut self, now: Micros, was_applied: impl Fn(Scn) -> bool) -> Option<Arrival> {
         let (head, time) = self.queue.front().filter(|_| self.gate.is_none())?;
         let (scn, time) = (head.scn(), *time);
@@ -176,7 +181,7 @@ impl Intake {
         Some(arrival)
     }
 
-    /// Whether all has gone in that stands [before](Intake::before) its end.
+    /// Whether everything [before](Intake::before) the intake's end has been admitted.
     pub fn is_at_its_end(&self) -> bool {
         self.before.zip(self.queue.front()).is_some_and(|(before, (head, _))| head.scn() >= before)
     }
@@ -194,7 +199,8 @@ impl Intake {
         }
     }
 
-    /// Whether the next change is not old enough. A transaction that is begun never waits: it holds locks.
+    /// Whether the next change is not old enough. A transaction that has started never waits, because it
+    /// holds locks.
     pub fn waits_for_delay(&self, now: Micros) -> bool {
         let Some((Arrival::Delivery(delivery, _), time)) = self.queue.front().filter(|_| self.delay_us > 0)
         else {
@@ -208,7 +214,7 @@ impl Intake {
         !is_due && now.since(*time) < self.delay_us
     }
 
-    /// The delivery as it goes in, unless this shuts the gate before it.
+    /// Returns the delivery in the form in which it is admitted, unless this closes the gate before it.
     fn look(&mut self, delivery: Arc<Delivery>, bytes: u64, time: Micros, was_applied: bool) -> Arrival {
         let rules = self.rules.as_ref().expect("without rules nothing is looked at");
         let scn = delivery.transaction.header.scn.transaction();
@@ -229,14 +235,14 @@ impl Intake {
                 }
                 return Arrival::Delivery(cut, bytes);
             }
-            // Any other is a barrier to the scheduler, which then passes it.
+            // Any other statement is a barrier for the scheduler, which then skips it.
             (Route::Settled, None) if is_destructive(&delivery) => return Arrival::Settled(delivery, bytes),
             (Route::Settled | Route::Scheduler, None) => {}
         }
         Arrival::Delivery(delivery, bytes)
     }
 
-    /// Has the fuse count the rows, unless they wait for it.
+    /// Counts the rows in the mass-delete guard. Returns a gate if they must wait for it.
     fn count(&mut self, transaction: &Transaction, time: Micros) -> Option<Gate> {
         let (scn, rows) = (transaction.header.scn, transaction.rows()?);
         let decided = || {
@@ -257,14 +263,15 @@ impl Intake {
         blown.or_else(|| self.fuse.as_mut()?.admit(rows, (scn, time), counts).map(Gate::Losses))
     }
 
-    /// What it waits for.
+    /// The gate at which the intake is waiting, if any.
     pub fn gate(&self) -> Option<&Gate> {
         self.gate
             .as_ref()
             .filter(|gate| !self.defers || !matches!(gate, Gate::Statement(_) | Gate::Shared(_)))
     }
 
-    /// Goes on: the statement is dealt with, the fuse knows the table's size, or the skipped rows are recorded.
+    /// Opens the gate, because the statement is handled, the guard knows the table's size, or the skipped
+    /// rows are recorded.
     pub fn open(&mut self) {
         match self.gate.take() {
             Some(Gate::Statement(statement)) => self.opened = statement.scn,
@@ -273,7 +280,7 @@ impl Intake {
         }
     }
 
-    /// Goes on behind a statement that is to be tried again.
+    /// Continues after a statement that will be retried.
     pub fn defer(&mut self) {
         self.gate = None;
         self.defers = true;
@@ -282,7 +289,7 @@ impl Intake {
         }
     }
 
-    /// The newest transaction that went in, wholly or in part.
+    /// The newest transaction that was admitted, wholly or in part.
     pub fn admitted(&self) -> Scn {
         self.admitted
     }

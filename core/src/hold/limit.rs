@@ -1,12 +1,13 @@
-//! How far a side line may go, given where the other side lines are.
+//! Limits how far a held-table queue may advance, given where the other held-table queues are.
 //!
-//! | rule | reason |
+//! | Rule | Reason |
 //! |---|---|
-//! | Two [tied](super::ties) lines stop at the newest change that either has started. | They are joined there. |
+//! | Two [tied](super::ties) queues stop at the newest change that either has started. | They are joined there. |
 //! | The older of the two never passes the newer one. | The newer one has the parents of its tables. |
-//! | A write to a migration table waits until all other lines have applied what came before it. | A framework must not find a migration recorded whose statements have not run. |
+//! | A write to a migration table waits until all other queues have applied what came before it. | A framework must not find a migration recorded whose statements have not run. |
 //!
-//! These rules cannot block each other: the line that is furthest behind can always advance or be joined.
+//! These rules cannot block each other, because the queue that is furthest behind can always advance or be
+//! joined.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,7 @@ use super::line::{LineId, SideLines};
 use super::ties::LineTies;
 use crate::scn::Scn;
 
-/// Where a side line was when it last ran.
+/// Where a held-table queue was when it last ran.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LineProgress {
     /// Everything up to here (inclusive) is applied.
@@ -23,7 +24,7 @@ pub struct LineProgress {
     pub reached: Scn,
     /// Everything before this (exclusive) is applied.
     pub applied_before: Scn,
-    /// Its next change writes to a migration table, and waits for another line.
+    /// Its next change writes to a migration table, and waits for another queue.
     pub waits_with_bookkeeping: bool,
 }
 
@@ -35,19 +36,19 @@ pub struct LineLimit {
     pub bookkeeping_until: Option<Scn>,
 }
 
-/// A line does not move until it has been given its limit.
+/// A queue does not move until it has been given its limit.
 impl Default for LineLimit {
     fn default() -> LineLimit {
         LineLimit { until: Some(Scn::ZERO), bookkeeping_until: Some(Scn::ZERO) }
     }
 }
 
-/// All side lines of a direction at one moment.
+/// All held-table queues of a direction at one moment.
 #[derive(Debug)]
 pub struct LinePositions<'a> {
     pub lines: &'a SideLines,
     pub ties: &'a LineTies,
-    /// A line that has not run yet has no entry.
+    /// A queue that has not run yet has no entry.
     pub progress: BTreeMap<LineId, LineProgress>,
 }
 
@@ -64,7 +65,7 @@ impl LinePositions<'_> {
         }
     }
 
-    /// The line that keeps this one from continuing, if there is one.
+    /// The queue that keeps this one from continuing, if there is one.
     pub fn awaited(&self, line: LineId) -> Option<LineId> {
         let own = self.progress.get(&line)?;
         let is_behind =
@@ -73,7 +74,7 @@ impl LinePositions<'_> {
         self.ties.of(line).find(is_behind).or(for_bookkeeping.map(|(_, other)| other))
     }
 
-    /// Two tied lines that are at the same place and can be joined, the older one first.
+    /// Two tied queues that are at the same position and can be joined, the older one first.
     pub fn meeting(&self) -> Option<(LineId, LineId)> {
         let place = |line: &LineId| {
             self.progress.get(line).filter(|it| it.reached == it.watermark).map(|it| it.watermark)

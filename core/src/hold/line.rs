@@ -1,4 +1,5 @@
-//! Side lines as the target stores them, and whose a table is.
+//! Held-table queues as the target stores them in `weft.line`, with the orders that operators have given for
+//! them. It also decides which queue a table belongs to.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -11,29 +12,30 @@ use crate::stop::Reason;
 use crate::tables::TableName;
 use crate::time::Micros;
 
-/// With so many side lines, the next one takes all tables that are left: each costs a pull and a session.
+/// With this many held-table queues, the next one takes all remaining tables, because each needs its own pull
+/// and session.
 pub const LINES_MAX: usize = 32;
 
-/// Never used twice: the time of the parting, in microseconds.
+/// The id of a held-table queue. It is the time of the queue's creation in microseconds, and is never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LineId(pub u64);
 
-/// The name that its marks stand under, in the place of the channel's.
+/// The name under which the queue's marks are stored, instead of the channel's name.
 impl fmt::Display for LineId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "line/{}", self.0)
     }
 }
 
-/// A row of `weft.line`.
+/// A held-table queue, which is a row of `weft.line`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SideLine {
     pub id: LineId,
-    /// By the source's names. `shop.*` and `*.*` stand for those that no line names more closely.
+    /// By the source's names. `shop.*` and `*.*` mean the tables that no queue names more specifically.
     pub tables: Vec<TableName>,
-    /// Everything up to here (inclusive) was applied when it parted.
+    /// Everything up to here (inclusive) was applied when the queue was created.
     pub begins: Scn,
-    /// The transaction that it parted for.
+    /// The transaction for which the queue was created.
     pub held_at: Scn,
     pub why: Reason,
     /// The oldest first.
@@ -41,7 +43,8 @@ pub struct SideLine {
 }
 
 impl SideLine {
-    /// It may not end before its watermark is here: the main line knows nothing of its orders.
+    /// The queue must not end before its watermark has reached this SCN, because the main queue does not know
+    /// its orders.
     pub fn lasts_to(&self) -> Scn {
         let place = |order: &LineOrder| match order {
             LineOrder::Blown(BlownFuse { scn, .. })
@@ -62,30 +65,30 @@ impl SideLine {
     }
 }
 
-/// What a line is to do at some place of its source's history, whoever runs it.
+/// What a queue must do at some point in its source's history, whichever node runs it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LineOrder {
-    /// Stand before this transaction, until its deletes are passed or skipped. A line that begins anew could not count
-    /// what led up to it.
+    /// Stop before this transaction until its deletes are passed or skipped. After a restart, the queue could
+    /// not count the earlier deletes that tripped the guard.
     Blown(BlownFuse),
     PassDeletes(Stretch),
     SkipDeletes(Stretch),
     PassStatement(Scn),
     SkipStatement(Scn),
     SkipChange(Scn),
-    /// Of a table that the target does not have.
+    /// Skip the rows of a table that the target does not have.
     SkipRows(Stretch),
-    /// A statement made that table anew, or may have: rows behind it are not skipped.
+    /// A statement has, or may have, created that table again, so later rows are not skipped.
     Remade(TableName, Scn),
 }
 
-/// The transaction with which a table would lose more than the fuse allows.
+/// The transaction with which a table would lose more rows than the mass-delete guard allows.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlownFuse {
     pub table: TableName,
     pub scn: Scn,
-    /// At the source.
+    /// The commit time at the source.
     pub time: Micros,
     /// The table that would lose them, by its name at the target, if a cascade from `table` would delete them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -107,17 +110,17 @@ impl Stretch {
     }
 }
 
-/// Stands for all tables of all schemas.
+/// The pattern for all tables of all schemas.
 pub fn everything() -> TableName {
     TableName::new(ALL_TABLES, ALL_TABLES)
 }
 
-/// Whether `name` is among the tables that `pattern` stands for.
+/// Whether `pattern` includes the table `name`.
 pub(super) fn is_within(name: &TableName, pattern: &TableName) -> bool {
     name == pattern || pattern.is_schema() && (pattern.schema == name.schema || pattern.schema == ALL_TABLES)
 }
 
-/// All side lines of a direction. Here and below, the line `None` is the main one.
+/// All held-table queues of a direction. Wherever a queue's id is optional, `None` means the main queue.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SideLines(pub Vec<SideLine>);
 
@@ -126,7 +129,7 @@ impl SideLines {
         self.0.iter().find(|line| line.id == id)
     }
 
-    /// The line that names the table most closely.
+    /// The queue that names the table most specifically.
     pub fn owner(&self, table: &TableName) -> Option<LineId> {
         let named = self.0.iter().flat_map(|line| line.tables.iter().map(|pattern| (line.id, pattern)));
         let covering = named.filter(|(_, pattern)| is_within(table, pattern));
@@ -134,7 +137,7 @@ impl SideLines {
         covering.min_by_key(|(_, pattern)| widest(pattern)).map(|(id, _)| id)
     }
 
-    /// The lines that have any of the tables that these stand for.
+    /// The queues that have any of these tables, which may be patterns.
     pub fn owners(&self, tables: &[TableName]) -> BTreeSet<Option<LineId>> {
         let has_some = |line: &&SideLine| {
             line.tables.iter().any(|name| tables.iter().any(|pattern| is_within(name, pattern)))
@@ -143,14 +146,15 @@ impl SideLines {
         tables.iter().map(|table| self.owner(table)).chain(within).collect()
     }
 
-    /// Whether its tables would be the main line's without it, and not those of a line that has a whole schema.
+    /// Whether the queue's tables would return to the main queue without it, and not to a queue that has a
+    /// whole schema.
     pub fn may_join(&self, id: LineId) -> bool {
         let others = SideLines(self.0.iter().filter(|line| line.id != id).cloned().collect());
         self.get(id).is_some_and(|line| line.tables.iter().all(|table| others.owner(table).is_none()))
     }
 
-    /// What a new line takes so that these tables wait: those that are the main line's. With `all`, or where there are
-    /// too many lines, it takes everything.
+    /// The tables that a new queue takes so that these tables wait, which are those still in the main queue.
+    /// With `all`, or if there are too many queues, it takes everything.
     pub fn to_part(&self, tables: impl IntoIterator<Item = TableName>, all: bool) -> Vec<TableName> {
         let own: BTreeSet<TableName> = tables.into_iter().filter(|name| self.owner(name).is_none()).collect();
         match !own.is_empty() && (all || self.0.len() >= LINES_MAX) {

@@ -13,7 +13,7 @@ use crate::scn::Scn;
 use crate::stop::{Stop, StopCode, StopKind};
 use crate::tables::{TableFilter, TableName, may_be_chosen};
 
-/// What a line does after one of its shards has stopped.
+/// What a queue does after one of its shards has stopped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StopResponse {
     /// Restart at once, and apply the changes in another order.
@@ -79,7 +79,8 @@ impl DependentChange {
     }
 }
 
-/// The tables that a new side line takes so that `held` can wait: those, and their descendants among the `chosen` tables.
+/// The tables that a new held-table queue takes so that `held` can wait: those, and their descendants among
+/// the `chosen` tables.
 pub fn tables_to_part(
     lines: &SideLines,
     held: Vec<TableName>,
@@ -93,7 +94,8 @@ pub fn tables_to_part(
 }
 
 impl Regroup {
-    /// Gives these tables to a new side line that waits at `hold`. `main` is where the main line is.
+    /// Gives these tables to a new held-table queue that waits at `hold`. `main` is the position of the main
+    /// queue.
     pub fn part(main: StoredWatermark, tables: Vec<TableName>, hold: Hold) -> Regroup {
         let Hold { scn, kind, why, .. } = hold;
         let orders =

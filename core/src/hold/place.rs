@@ -1,4 +1,5 @@
-//! How far the lines of a direction have come, and whether a migration has passed through them.
+//! The positions of a direction's main queue and held-table queues. They show whether the direction has
+//! applied a schema migration.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +19,7 @@ pub struct LinePlace {
 }
 
 impl LinePlace {
-    /// Whether a statement on these tables may be one that this line has to run.
+    /// Whether this queue may have to run a statement on these tables.
     pub fn has_any<'a>(&self, tables: impl IntoIterator<Item = &'a TableName>) -> bool {
         // The schema history has names as they were typed.
         let fold = |name: &TableName| NameCase::Ignored.name(name.clone());
@@ -32,7 +33,7 @@ impl LinePlace {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DirectionPlace {
-    /// That of the main line. It is None while the direction's held tables are not known.
+    /// The main queue's watermark. It is `None` while the direction's held tables are not known.
     pub watermark: Option<Scn>,
     pub lines: Vec<LinePlace>,
 }
@@ -40,16 +41,18 @@ pub struct DirectionPlace {
 /// What keeps a direction from having applied a migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outstanding {
-    /// The side line with this id.
+    /// The held-table queue with this id.
     Held(u64),
     /// The direction as a whole has not come far enough.
     Behind,
 }
 
 impl DirectionPlace {
-    /// None: the direction has applied a migration that changed these tables and ended at `end` (inclusive).
+    /// Returns `None` if the direction has applied a migration that changed these tables and ended at `end`
+    /// (inclusive).
     ///
-    /// A hold counts only if it has one of the tables or a migration table. Others have nothing to do with the migration.
+    /// A hold counts only if it has one of the tables or a migration table. Others have nothing to do with
+    /// the migration.
     pub fn outstanding(
         &self,
         end: Scn,

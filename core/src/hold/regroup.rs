@@ -1,4 +1,5 @@
-//! Parting and joining: what one transaction at the target makes of the marks of two lines.
+//! Computes the new marks when a held-table queue is split off or two queues are joined. Each of these
+//! changes is one transaction at the target.
 
 use super::line::{LineId, LineOrder};
 use crate::channel::recovery::{StoredWatermark, gtids_of, start_after};
@@ -7,23 +8,23 @@ use crate::scn::Scn;
 use crate::stop::Reason;
 use crate::tables::TableName;
 
-/// A line, and how far its node has seen it come.
+/// A queue, and its position as its node has seen it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct LineAt {
-    /// None: the main line.
+    /// `None` is the main queue.
     pub line: Option<LineId>,
     pub stored: StoredWatermark,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Regroup {
-    /// A new side line takes these tables, from where the main line is.
+    /// A new held-table queue takes these tables, starting at the main queue's position.
     Part { main: StoredWatermark, tables: Vec<TableName>, held_at: Scn, why: Reason, orders: Vec<LineOrder> },
     /// `from` gives its tables to `into`, and ends. Neither has anything left to do below the other's watermark.
     Join { from: (LineId, StoredWatermark), into: LineAt },
 }
 
-/// The marks of a line whose owner is shut out.
+/// The marks of a queue, after its previous owner has been fenced off.
 #[derive(Debug, Clone, PartialEq)]
 pub struct LineMarks {
     pub epoch: Epoch,
@@ -31,8 +32,8 @@ pub struct LineMarks {
 }
 
 impl LineMarks {
-    /// With all that the node has passed without a write, as far as the target still has what led there. A new line
-    /// begins with the same: what the runs name was applied of its tables too.
+    /// Advances the marks to the node's stored watermark, provided that the target still has the commits that
+    /// led there. A new queue starts with the same marks, because their runs were applied for its tables too.
     #[must_use]
     pub fn with(mut self, stored: &StoredWatermark) -> LineMarks {
         let start = start_after(self.epoch, &self.marks, &[], Some(stored));
@@ -44,14 +45,16 @@ impl LineMarks {
         self
     }
 
-    /// Whether the line is where its node has seen it, and has nothing beyond: a target may have lost commits since.
+    /// Whether the marks are exactly at the position that the node has seen. The target may have lost commits
+    /// since.
     fn is_at(&self, stored: &StoredWatermark) -> bool {
         let is_there = |mark: &Mark| mark.watermark == stored.watermark && mark.runs.is_empty();
         self.epoch == stored.epoch && self.marks.iter().all(|(_, mark)| is_there(mark))
     }
 }
 
-/// The marks of `into` once it has the tables of `from`; None: one of them is not where it was seen.
+/// The marks of `into` once it has the tables of `from`. Returns `None` if either queue is not where its node
+/// has seen it.
 pub fn joined(
     (from, from_stored): (LineMarks, &StoredWatermark),
     (into, into_stored): (LineMarks, &StoredWatermark),

@@ -1,12 +1,12 @@
-//! Decides when a side line is joined to another line.
+//! Decides when a held-table queue is joined to another queue.
 //!
-//! | Lines | When they are joined |
+//! | Queues | When they are joined |
 //! |---|---|
-//! | Two [tied](super::ties) side lines | Both are at the same place. |
-//! | Two side lines that share a statement | Both have stopped at that statement. |
-//! | A side line and the main line | The side line has nearly caught up. The main line then stops briefly for it. |
+//! | Two [tied](super::ties) held-table queues | Both are at the same position. |
+//! | Two held-table queues that share a statement | Both have stopped at that statement. |
+//! | A held-table queue and the main queue | The held-table queue has nearly caught up. The main queue then stops briefly for it. |
 //!
-//! Times are measured from any fixed moment, on a clock that never goes back.
+//! Times are from any monotonic clock.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,12 +18,12 @@ use super::waiting::HoldKind;
 use crate::channel::recovery::StoredWatermark;
 use crate::scn::Scn;
 
-/// The main line waits at most this long for a side line to reach it.
+/// The main queue waits at most this long for a held-table queue to reach it.
 const JOIN_WITHIN: Duration = Duration::from_secs(1);
 /// The pause after an attempt that has failed.
 const JOIN_AGAIN_AFTER: Duration = Duration::from_secs(5);
 
-/// The state of a main line that is running.
+/// The state of a main queue that is running.
 #[derive(Debug, Clone)]
 pub struct MainLineState {
     pub stored: StoredWatermark,
@@ -42,14 +42,14 @@ pub struct LineJoin {
     pub into: LineAt,
 }
 
-/// What the main line does next.
+/// What the main queue does next.
 #[derive(Debug, Clone, PartialEq)]
 pub enum RejoinStep {
     Nothing,
     Join(Box<LineJoin>),
     /// Call [`Rejoiner::check`] again shortly.
     CheckAgain,
-    /// The attempt has failed, and the main line continues.
+    /// The attempt has failed, and the main queue continues.
     Resume,
 }
 
@@ -60,10 +60,11 @@ impl RejoinStep {
     }
 }
 
-/// The main line's attempts to join its side lines.
+/// The main queue's attempts to join its held-table queues.
 #[derive(Debug, Default)]
 pub struct Rejoiner {
-    /// The main line's watermark at the previous tick. A line that has reached it is close enough to be joined.
+    /// The main queue's watermark at the previous tick. A queue that has reached it is close enough to be
+    /// joined.
     watermark_before: Scn,
     attempt: Option<JoinAttempt>,
     /// No attempt starts before this time.
@@ -74,12 +75,12 @@ pub struct Rejoiner {
 struct JoinAttempt {
     line: LineId,
     at: Scn,
-    /// When the main line got there.
+    /// When the main queue reached `at`.
     waits_since: Option<Duration>,
 }
 
 impl Rejoiner {
-    /// The main line must not go beyond this SCN (inclusive).
+    /// The main queue must not go beyond this SCN (inclusive).
     pub fn joins_at(&self) -> Option<Scn> {
         self.attempt.as_ref().map(|attempt| attempt.at)
     }
@@ -88,7 +89,7 @@ impl Rejoiner {
         self.attempt = None;
     }
 
-    /// Looks for lines to join. The main line calls this at regular intervals.
+    /// Looks for queues to join. The main queue calls this at regular intervals.
     pub fn tick(&mut self, main: &MainLineState, sides: &SideReports<'_>, now: Duration) -> RejoinStep {
         let close = std::mem::replace(&mut self.watermark_before, main.stored.watermark);
         if self.attempt.is_some() || !main.may_regroup || now < self.pauses_until {
@@ -116,14 +117,16 @@ impl Rejoiner {
         RejoinStep::Nothing
     }
 
-    /// Continues an attempt. The side line is joined once it and the main line are at the same place.
+    /// Continues an attempt. The held-table queue is joined once it is at the same position as the main
+    /// queue.
     pub fn check(&mut self, main: &MainLineState, sides: &SideReports<'_>, now: Duration) -> RejoinStep {
         let Some(attempt) = &mut self.attempt else { return RejoinStep::Nothing };
         let (line, at) = (attempt.line, attempt.at);
         let is_there = main.stored.watermark == at && main.is_drained;
         let waited = is_there.then(|| now.saturating_sub(*attempt.waits_since.get_or_insert(now)));
         let place = sides.reports.get(&line).and_then(|report| report.place.as_ref());
-        // After a failover, a change that only the main line has applied may come again. It must do so before the join.
+        // After a failover, a change that only the main queue has applied may arrive again. It must do so
+        // before the join.
         let is_early = |side: &StoredWatermark| main.stored.gtids.is_ahead_of(&side.gtids, at.epoch);
         match place.filter(|(side, _)| main.may_regroup && !is_early(side)) {
             Some((side, _)) if is_there && side.watermark == at => {

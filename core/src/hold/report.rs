@@ -1,4 +1,5 @@
-//! What each side line reports to its main line: the hold at which it waits, and whether it is ready to be joined.
+//! What each held-table queue reports to its main queue: the hold at which it waits, and whether it is ready
+//! to be joined.
 
 use std::collections::BTreeMap;
 
@@ -13,17 +14,18 @@ use crate::stop::{Reason, StopCode};
 #[derive(Debug, Clone, Default)]
 pub struct SideReport {
     pub hold: Option<Hold>,
-    /// Where the line stopped at a statement that also affects another line.
+    /// Where the queue stopped at a statement that also affects another queue.
     pub at_shared_statement: Option<StoredWatermark>,
-    /// While the line runs and may end: where it is, and the newest transaction of which it has started anything.
+    /// While the queue runs and may end: its position, and the newest transaction of which it has started
+    /// anything.
     pub place: Option<(StoredWatermark, Scn)>,
-    /// None until the line has run.
+    /// `None` until the queue has run.
     pub progress: Option<LineProgress>,
-    /// Where the line is, while it runs, is tied to another line and has nothing in progress.
+    /// The queue's position while it runs, is tied to another queue and has nothing in progress.
     pub at_limit: Option<StoredWatermark>,
 }
 
-/// The state of a side line that is running.
+/// The state of a held-table queue that is running.
 #[derive(Debug, Clone)]
 pub struct SideLineState {
     pub progress: LineProgress,
@@ -32,7 +34,7 @@ pub struct SideLineState {
     pub is_drained: bool,
     /// Its intake waits for a decision.
     pub is_at_gate: bool,
-    /// Another line limits how far it may go.
+    /// Another queue limits how far it may go.
     pub is_tied: bool,
     /// See [`SideLine::lasts_to`].
     pub lasts_to: Option<Scn>,
@@ -41,7 +43,8 @@ pub struct SideLineState {
 }
 
 impl SideReport {
-    /// Reports a running line. Its hold ends once it has moved past it. `source` is the name of the source instance.
+    /// Reports a running queue. Its hold ends once it has moved past it. `source` is the name of the source
+    /// instance.
     pub fn running(&mut self, state: SideLineState, source: &str) {
         let SideLineState { progress, stored, .. } = &state;
         let watermark = progress.watermark;
@@ -57,7 +60,7 @@ impl SideReport {
         self.progress = Some(*progress);
     }
 
-    /// Reports a line that is not running, and therefore cannot be joined.
+    /// Reports a queue that is not running, and therefore cannot be joined.
     pub fn resting(&mut self) {
         (self.place, self.at_limit) = (None, None);
     }
@@ -76,8 +79,8 @@ impl SideReport {
         }
     }
 
-    /// The reason to show instead of that of the hold. `reason` is from the status of the line's own actor, and `awaiting`
-    /// says which other line it waits for.
+    /// The reason to show instead of that of the hold. `reason` is from the status of the queue's own actor,
+    /// and `awaiting` says which other queue it waits for.
     pub fn trouble(
         &self,
         (line, watermark): (&SideLine, Scn),
@@ -86,13 +89,14 @@ impl SideReport {
     ) -> Option<Reason> {
         match &self.hold {
             Some(hold) => reason.filter(|_| is_stopped && hold.kind != HoldKind::Gap),
-            // Until the line reaches the change for which it was created, only the reason stored with it is known.
+            // Until the queue reaches the change for which it was created, only the reason stored with it is
+            // known.
             None => reason.or(awaiting).or_else(|| (watermark < line.held_at).then(|| line.why.clone())),
         }
     }
 }
 
-/// All side lines of a direction, with the latest reports of those that have an actor.
+/// All held-table queues of a direction, with the latest reports of those that have an actor.
 #[derive(Debug)]
 pub struct SideReports<'a> {
     pub lines: &'a SideLines,

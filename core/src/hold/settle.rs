@@ -63,7 +63,7 @@ pub struct DdlRules<'a> {
     pub has_history: bool,
 }
 
-/// A statement that a line has reached, with the rules by which it is decided.
+/// A statement that a queue has reached, with the rules by which it is decided.
 #[derive(Debug, Clone, Copy)]
 pub struct StatementCase<'a> {
     pub rules: DdlRules<'a>,

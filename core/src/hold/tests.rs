@@ -1,3 +1,5 @@
+//! Tests of the intake, the mass-delete guard, and the marks of held-table queues.
+
 mod lifecycle;
 mod order;
 
@@ -55,7 +57,7 @@ fn lines(all: &[&str]) -> SideLines {
     SideLines((0..).zip(all).map(line).collect())
 }
 
-/// So many rows come to each table, or go.
+/// Inserts this many rows into each table, or deletes them if the number is negative.
 fn rows(changes: &[(&str, i32)]) -> Rows {
     let mut rows = Rows::default();
     for (at, (name, count)) in (0..).zip(changes) {
@@ -82,7 +84,7 @@ fn rows(changes: &[(&str, i32)]) -> Rows {
     rows
 }
 
-/// Committed so many seconds after 1970 as its SCN says.
+/// A delivery whose SCN and commit second are both `at`.
 fn arrival(at: u64, body: Body) -> Arrival {
     let version = |used: &TableUse| {
         let (columns, primary_key, unique_keys, foreign_keys) = Default::default();
@@ -130,7 +132,7 @@ fn intake(lines: &SideLines, own: Option<u64>, bodies: impl IntoIterator<Item = 
     intake
 }
 
-/// The SCN and the table of each row that goes in now.
+/// The SCN and the table of each row that is admitted now.
 fn admitted(intake: &mut Intake, now: Micros) -> Vec<(u64, String)> {
     let mut all = Vec::new();
     while let Some(arrival) = intake.next(now, |_| false) {
@@ -262,7 +264,7 @@ fn rows_of_a_missing_table_are_skipped_until_a_statement_makes_it_anew() {
     assert_eq!(recorded(&mut first), [1, 2]);
     assert_eq!(admitted(&mut first, NOW), []);
     let Some(Gate::Statement(at)) = first.gate().cloned() else { panic!("it stands at the statement") };
-    // A later life finds the statement applied.
+    // After a recovery, the statement is found to be applied.
     held.0[0].orders.extend(at.orders.clone());
     let mut later = intake(&held, Some(0), bodies());
     assert_eq!(recorded(&mut later), [1, 2]);
@@ -286,7 +288,8 @@ fn nothing_goes_in_before_its_time_or_behind_the_end() {
     assert!(intake.is_at_its_end());
 }
 
-/// The place of the transaction that blows a fuse of 20% and 100 rows, each at its second, in a table of so many rows.
+/// The index of the transaction that trips a guard of 20% and 100 rows, in a table of this size. Each
+/// transaction is given by its second and its net inserts.
 fn blown_at(mut size: i64, transactions: &[(u64, i32)]) -> Option<usize> {
     let mut fuse = Fuse::new(FuseLimit { percent: 20, rows: 100 });
     (1..).zip(transactions).position(|(at, (second, count))| {
@@ -350,7 +353,7 @@ fn joined_lines_have_the_gtids_of_both_in_their_epoch_and_none_that_only_one_had
     let [mut side, mut main] = [(); 2].map(|()| marks(7, 30, &[]));
     side.marks[0].1.gtids.add_up_to(&gtid(2, 1));
     main.marks[0].1.gtids.add_up_to(&gtid(2, 2));
-    // The side line never got these, and may get them yet.
+    // The held-table queue never got these, and may still get them.
     main.marks[0].1.gtids.add_up_to(&gtid(1, 3));
     let both = joined((side, &seen), (main, &seen)).expect("they are where they were seen");
     assert_eq!(

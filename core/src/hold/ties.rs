@@ -1,11 +1,13 @@
 //! How foreign keys tie held tables to other tables.
 //!
-//! A hold takes a table and its descendants, so that no child row arrives before its parent. The parents of held tables
-//! stay in the main line. Their inserts and updates may overtake the held changes, but a *removal* may not: a delete of
-//! a row, or a change of the columns that a child refers to. At its first removal, a parent gets a side line too.
+//! A hold takes a table and its descendants, so that no child row arrives before its parent. The parents of
+//! held tables stay in the main queue. Their inserts and updates may overtake the held changes, but a
+//! *removal* may not: a delete of a row, or a change of the columns that a child refers to. At its first
+//! removal, a parent gets a held-table queue too.
 //!
-//! Two side lines with a foreign key between them are *tied*. They [advance to one place](super::limit), and are joined
-//! there. None of this is stored. It is derived from the target's foreign keys whenever the main line recovers.
+//! Two held-table queues with a foreign key between them are *tied*. They [advance to one
+//! position](super::limit), and are joined there. None of this is stored. It is derived from the target's
+//! foreign keys whenever the main queue recovers.
 
 use std::collections::BTreeSet;
 
@@ -58,7 +60,7 @@ impl ForeignKeyGraph {
         found
     }
 
-    /// The tables of the main line in which a removal can reach a held table.
+    /// The tables of the main queue in which a removal can reach a held table.
     pub fn held_parents(&self, lines: &SideLines) -> HeldParents {
         let of_main = self.0.iter().filter(|link| lines.owner(&link.parent).is_none());
         let (mut found, mut others): (Vec<&ForeignKeyLink>, Vec<&ForeignKeyLink>) =
@@ -72,7 +74,7 @@ impl ForeignKeyGraph {
         HeldParents(found.into_iter().cloned().collect())
     }
 
-    /// The pairs of side lines that have a foreign key between them.
+    /// The pairs of held-table queues that have a foreign key between them.
     pub fn ties(&self, lines: &SideLines) -> LineTies {
         let pair = |link: &ForeignKeyLink| {
             let (child, parent) = (lines.owner(&link.child)?, lines.owner(&link.parent)?);
@@ -82,7 +84,8 @@ impl ForeignKeyGraph {
     }
 }
 
-/// The foreign keys whose parents are in the main line, and may not lose a row while their descendants are held.
+/// The foreign keys whose parents are in the main queue, and may not lose a row while their descendants are
+/// held.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HeldParents(Vec<ForeignKeyLink>);
 
@@ -105,7 +108,7 @@ impl HeldParents {
     }
 }
 
-/// Pairs of tied side lines, each with the older line first.
+/// Pairs of tied held-table queues, each with the older queue first.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LineTies(pub BTreeSet<(LineId, LineId)>);
 
@@ -114,7 +117,7 @@ impl LineTies {
         self.of(line).next().is_some()
     }
 
-    /// The lines that this one is tied to.
+    /// The queues that this one is tied to.
     pub fn of(&self, line: LineId) -> impl Iterator<Item = LineId> {
         self.0.iter().filter_map(move |&(older, newer)| {
             (older == line).then_some(newer).or((newer == line).then_some(older))

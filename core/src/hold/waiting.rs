@@ -1,4 +1,5 @@
-//! The hold at which a side line waits, how often it is retried, and how an operator releases it.
+//! Describes a hold, which is the change or statement at which a held-table queue waits. It also decides how
+//! often a hold is retried, and what an operator's `pass` or `skip` does.
 
 use std::time::Duration;
 
@@ -14,7 +15,8 @@ use crate::stop::Reason;
 use crate::tables::TableName;
 use crate::time::Micros;
 
-/// Retries of a hold take at most one part in so many of the time, because each may lock or read a whole table.
+/// The pause between retries is at least this many times as long as a retry, because each may lock or read a
+/// whole table.
 const REST_TIMES: u32 = 10;
 /// The pause between retries grows with the age of the hold, up to this.
 const RETRY_MAX: Duration = Duration::from_secs(20);
@@ -38,7 +40,7 @@ pub enum HoldKind {
     },
     /// A statement that Weft cannot run, or that was passed already and is refused by the target.
     Unrunnable,
-    /// A change that also affects another line's tables. It is decided once both lines have reached it.
+    /// A change that also affects another queue's tables. It is decided once both queues have reached it.
     Shared,
     /// A statement that is running at the target now.
     Running,
@@ -47,7 +49,7 @@ pub enum HoldKind {
     Misfit {
         missing: Option<TableName>,
     },
-    /// The source has lost the changes after the line's watermark.
+    /// The source has lost the changes after the queue's watermark.
     Gap,
     /// Changes that may have been merged before a failover: see [`crate::channel::repeat_doubt`].
     InDoubt,
@@ -67,11 +69,11 @@ impl HoldKind {
 /// How an operator's command about a hold is carried out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HoldRelease {
-    /// The line is given this decision about the changes that are in doubt.
+    /// The queue is given this decision about the changes that are in doubt.
     Decide(RepeatDecision),
-    /// The line's tables are marked as unverified, and it continues from the main line's watermark.
+    /// The queue's tables are marked as unverified, and it continues from the main queue's watermark.
     SkipGap,
-    /// The order is stored with the line. For a skip, `record` is the text for the conflict log.
+    /// The order is stored with the queue. For a skip, `record` is the text for the conflict log.
     Order { order: LineOrder, record: Option<String> },
 }
 
@@ -114,13 +116,13 @@ impl Hold {
         Hold { scn, kind, why, statement: None, rows: None }
     }
 
-    /// Six digits that an operator names it by. They follow from what waits, so every node gives the same, and a command
-    /// that is repeated means nothing else that waits by then.
+    /// The six-digit number by which an operator names the hold. It is derived from the waiting change, so
+    /// every node computes the same one, and a repeated command cannot affect a later hold.
     pub fn number(&self, direction: &str, line: LineId) -> u32 {
         100_000 + (xxh3_64(format!("{direction} {line} {}", self.scn).as_bytes()) % 900_000) as u32
     }
 
-    /// What this way out does; None: it is not possible for this hold.
+    /// Describes what this command would do. Returns `None` if it is not possible for this hold.
     pub fn outcome(&self, way: WayOut, of: HeldIn<'_>) -> Option<String> {
         let HeldIn { channel, target, two_way, .. } = of;
 
@@ -196,7 +198,7 @@ impl Hold {
         }
     }
 
-    /// The order with which the line carries out the command. See [`Hold::release`].
+    /// The order with which the queue carries out the command. See [`Hold::release`].
     pub fn order(&self, way: WayOut, waiting_to: Scn, consistency: Consistency) -> LineOrder {
         let first = self.scn.transaction();
         let stretch = |table: &TableName, until| Stretch {
@@ -206,7 +208,8 @@ impl Hold {
             until,
         };
         match (&self.kind, way) {
-            // A mistake is often many small transactions. What comes later is counted anew.
+            // A mistaken delete is often many small transactions, so the order covers a minute. Later deletes
+            // are counted again.
             (HoldKind::Fuse(blown), WayOut::Pass) => {
                 LineOrder::PassDeletes(stretch(&blown.table, blown.time.plus(MINUTE_US)))
             }

@@ -1,7 +1,7 @@
-//! Which shard a change goes to by its table.
+//! Assigns units to shards by their table, when a backlog is spread over many tables.
 //!
-//! A table that is written to costs a session something, however few rows it gets. Where a backlog is spread over many
-//! tables, every shard would write a few rows to each of them: so each shard gets tables of its own.
+//! Each table that a transaction writes to has a fixed cost, however few rows it gets. Without this, every
+//! shard would write a few rows to each table.
 
 use hashbrown::HashMap;
 
@@ -9,23 +9,23 @@ use super::ShardId;
 use crate::catalog::CatalogId;
 use crate::delivery::Unit;
 
-/// What a window has of one table.
+/// One table's rows in a window, and its shard.
 #[derive(Default)]
 struct TableWindow {
     rows: usize,
     shard: Option<usize>,
 }
 
-/// What a window has of each table, where it is spread over many.
+/// The tables of a window that has many of them.
 pub(super) struct Spread {
     tables: HashMap<Option<CatalogId>, TableWindow>,
-    /// Rows for each shard.
+    /// Each shard's fair share of the rows.
     share: usize,
     shards: u16,
 }
 
 impl Spread {
-    /// None: the units change fewer than `many` tables.
+    /// Returns `None` if the units change fewer than `many` tables.
     pub fn of(units: &[Unit], many: usize, shards: u16) -> Option<Spread> {
         if units.len() < many {
             return None;
@@ -38,11 +38,11 @@ impl Spread {
         (tables.len() >= many).then_some(Spread { tables, share, shards })
     }
 
-    /// The shard that each unit is to go to, parallel to them; None: it does not matter, as most units change several
-    /// tables, or one table has more rows than a shard should get of it alone.
+    /// The shard for each unit. Returns `None` if assigning by table does not help, because most units change
+    /// several tables or one table has too many rows.
     ///
-    /// A table goes to the same shard from window to window. But a shard takes no more than half as much again as its
-    /// share of the rows: what is left of its tables then goes to the shard that has the least.
+    /// A table goes to the same shard in every window. Once a shard has one and a half times its share of the
+    /// rows, its remaining tables go to the shard that has the fewest.
     pub fn divide(mut self, units: &[Unit]) -> Option<Vec<ShardId>> {
         let has_most = |table: &TableWindow| table.rows > self.share / 2;
         if self.tables.values().any(has_most) || change_several(units) {
@@ -64,13 +64,15 @@ impl Spread {
     }
 }
 
-/// Whether the units change two tables each, or more: then each shard meets most of them, whatever it is given.
+/// Whether the units change two or more tables on average. Each shard then writes to most tables, whichever
+/// units it gets.
 fn change_several(units: &[Unit]) -> bool {
     let tables_of = |unit: &Unit| unit.delivery.transaction.rows().map_or(0, |rows| rows.tables.len());
     units.iter().map(tables_of).sum::<usize>() >= 2 * units.len()
 }
 
-/// Spreads the numbers of tables evenly, whichever they are: each second one may be of a statement that made a table.
+/// Hashes a table's catalog id to a shard. Plain ids may be unevenly spread, because every second one may
+/// belong to a `CREATE TABLE`.
 fn own_shard(table: Option<CatalogId>, shards: u16) -> usize {
     const GOLDEN_RATIO: u32 = 0x9e37_79b9;
     let spread = u64::from(table.map_or(0, |table| table.0.wrapping_mul(GOLDEN_RATIO)));

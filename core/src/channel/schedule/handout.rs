@@ -1,4 +1,5 @@
-//! Which shard gets what, and when.
+//! The part of the scheduler that cuts pending transactions into windows and units, and hands each group of
+//! units to a shard once its keys allow that.
 
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use crate::time::Micros;
 use crate::transaction::names_chosen_table;
 use crate::transaction::{Body, Ddl, DdlKind, RowStamp, Rows};
 
-/// So many groups wait where a few rows are changed all the time.
+/// This many waiting groups indicate a few hot rows that are changed all the time.
 const TANGLED_FROM: usize = 64;
 
 /// Collects units by shard; at most one assignment a shard.
@@ -37,14 +38,16 @@ impl Handout {
 }
 
 impl Scheduler {
-    /// Whether the unit was applied in an earlier life of the direction, or has come before under another SCN.
+    /// Whether the unit was applied before the last recovery, or has arrived before under another SCN.
     pub fn was_applied(&self, scn: Scn) -> bool {
         is_applied(&self.recovered, scn) || self.repeats.contains(scn)
     }
 
-    /// Whether the rows of a transaction go one by one. Not where it changed one row several times: who reads the target
-    /// would find several states of one version, and could not tell the later ones from repeats. But where some of them
-    /// are applied already, the others go as those did.
+    /// Whether the rows of a transaction are scheduled one by one.
+    ///
+    /// They are not if it changed one row several times. A reader of the target's binlog would then find
+    /// several states with one version, and could not tell the later ones from repeats. But if some rows were
+    /// already applied singly, the others are too.
     pub(super) fn splits(&self, rows: &Rows, scn: Scn) -> bool {
         self.config.consistency == Consistency::Row
             && (!rows.rows.iter().any(RowStamp::goes_on)
@@ -133,7 +136,7 @@ impl Scheduler {
         if window.is_empty() {
             return;
         }
-        // A few changes with nothing behind them are cheaper together, whatever their tables.
+        // A few changes that nothing follows are cheaper in one batch, whatever their tables.
         let is_backlog = !self.pending.is_empty();
         let shards = if self.has_one_queue() { 1 } else { self.config.shards };
         let spread = if is_backlog { Spread::of(&window, self.config.many_tables, shards) } else { None };
@@ -147,18 +150,17 @@ impl Scheduler {
             out.give(ShardId(0), window);
             return;
         }
-        // All of a window goes to the shard with the least to do where its keys allow that: what is pulled together is
-        // committed together, so that a batch is large, a mark has few runs to name, and neighbours in a table do not
-        // meet in several sessions.
+        // The whole window goes to the least busy shard if its keys allow that. Batches are then large, marks
+        // have few runs, and neighbouring rows of a table are not written by competing sessions.
         let free = self.in_flight.least_busy();
-        // Not so in a backlog of many tables.
+        // The exception is a backlog that is spread over many tables.
         if let Some(shards) = spread.and_then(|spread| spread.divide(&window)) {
             for (unit, shard) in window.into_iter().zip(shards) {
                 self.hand_out_or_wait(shard, [unit], out);
             }
             return;
         }
-        // Most windows meet nothing that another shard has: then none of it need be distinguished.
+        // Most windows share no key with another shard, and need not be split into groups.
         if self.place(&window, free, &self.waiting_keys) == Some(free) {
             self.hand_out(free, window, out);
             return;
@@ -187,9 +189,9 @@ impl Scheduler {
         }
     }
 
-    /// The shard that may take the group now, `free` unless its keys want another; None: it waits, because
-    /// what it must stay in order with is in flight in several shards or because an older group wants one of
-    /// its keys (`claimed`).
+    /// The shard that may take the group now, which is `free` unless its keys require another. Returns `None`
+    /// if the group must wait, because its predecessors are in flight in several shards, or because an older
+    /// group has `claimed` one of its keys.
     fn place(&self, group: &[Unit], free: ShardId, claimed: &KeyMap<Uses>) -> Option<ShardId> {
         let mut shard = None;
         let mut only = |there: ShardId| *shard.get_or_insert(there) == there;
@@ -249,7 +251,7 @@ impl Scheduler {
         self.untangler.take_if(|_| self.waiting.is_empty());
     }
 
-    /// A group that waited for this use of the key goes.
+    /// Removes one use of a key by a group that no longer waits.
     fn wants_no_more(&mut self, key: KeyHash, of: Use) {
         if let Entry::Occupied(mut uses) = self.waiting_keys.entry(key) {
             uses.get_mut().take(of);
@@ -315,7 +317,8 @@ impl Scheduler {
         self.pending.pop_front();
     }
 
-    /// Skips the statement that the direction stands at: it does not matter at the target, or an operator said so.
+    /// Skips the statement at which the direction has stopped, because it has no effect at the target or an
+    /// operator said so.
     pub fn skip_statement(&mut self) {
         if std::mem::take(&mut self.stopped)
             && let Some(Pending::Statement(_, sequence)) = self.pending.pop_front()
@@ -324,8 +327,9 @@ impl Scheduler {
         }
     }
 
-    /// A destructive statement stops the direction if it names a replicated table, or none that was
-    /// recognised: going on could hide a loss. The source's server may have names in lower case alone.
+    /// A destructive statement stops the direction if it names a replicated table, or no table that was
+    /// recognized, because continuing could hide a loss of data. The source's server may store names in lower
+    /// case.
     fn must_stop(&self, ddl: &Ddl) -> bool {
         let replicated = |tables: &TableFilter| names_chosen_table(ddl, tables);
         let tables = &self.config.tables;

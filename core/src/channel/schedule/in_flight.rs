@@ -1,4 +1,5 @@
-//! Which shards have what of a key.
+//! Tracks the units that shards have not yet committed and the keys that they use, so that the scheduler can
+//! send a dependent unit to the same shard.
 
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -9,47 +10,47 @@ use crate::channel::keys::Use;
 use crate::delivery::ChunkId;
 use crate::key_hash::{AlreadyHashed, KeyHash, KeyMap, spread};
 
-/// Keys noted before those that nobody has any more are thrown out.
+/// At least this many keys are recorded before the free ones are removed.
 const KEYS_MIN: usize = 4096;
 
 /// The units that each shard has, and the keys that they use.
 ///
-/// A shard is done with units in the order in which it got them, by and large. So a key is noted with the number of its
-/// last unit, and is free once the shard is done with that one and all before it: nobody has to take each key of each
-/// row out again.
+/// A shard mostly finishes units in the order in which it got them. A key is therefore recorded with the
+/// number of its last unit, and is free once the shard has finished that unit and all before it. This saves
+/// removing each key of each row.
 #[derive(Debug)]
 pub(super) struct InFlight {
     shards: Vec<Shard>,
-    /// By half a key: there are many. Two keys that share it stay in order too.
+    /// Keyed by half of the key hash, to save memory. Two keys that share that half merely stay in order too.
     rows: HashMap<u64, RowsInFlight, BuildHasherDefault<AlreadyHashed>>,
     /// By the key of a parent: the shards in which rows begin or cease to refer to it, and the last unit of each.
     children: KeyMap<Vec<(ShardId, u64)>>,
-    /// Keys that may be noted until those that are free go.
+    /// When more keys than this are recorded, the free ones are removed.
     keys_max: usize,
 }
 
 /// What a shard has.
 #[derive(Debug, Clone, Default)]
 struct Shard {
-    /// Number of the last unit before which it is done with all, itself included.
+    /// The shard has finished all units up to this number (inclusive).
     done: u64,
-    /// The units behind it in the order in which the shard got them: sequence and number of rows of each.
+    /// The sequence number and row count of each later unit, in the order in which the shard got them.
     units: VecDeque<(u64, u32)>,
-    /// Rows of all of them.
+    /// The total number of rows in those units.
     rows: u64,
     /// How many of them are chunks.
     chunks: u32,
-    /// Those of them that it is done with before others: it puts what it commits together in the order of pulling.
+    /// The units that it has finished out of turn, because it sorts each batch into the order of pulling.
     early: HashSet<u64>,
 }
 
 impl Shard {
-    /// Whether it has the unit with this number, or one before it.
+    /// Whether the unit with this number, or an earlier one, is unfinished.
     fn has(&self, unit: u64) -> bool {
         self.done < unit
     }
 
-    /// It is done with the first unit, if that is one that it may be done with.
+    /// Removes the first unit if `is_done` accepts it. Returns whether it did.
     fn pop_if(&mut self, is_done: impl FnOnce(&mut HashSet<u64>, u64) -> bool) -> bool {
         let Some((sequence, rows)) = self.units.front().copied() else { return false };
         let pops = is_done(&mut self.early, sequence);
@@ -69,7 +70,7 @@ struct RowsInFlight {
     shard: ShardId,
     /// The last unit with one of them.
     last: u64,
-    /// The last one in which such a row comes or goes; 0: none.
+    /// The last unit that inserts or deletes such a row, or 0 if there is none.
     last_change: u64,
 }
 
@@ -83,7 +84,7 @@ impl InFlight {
         }
     }
 
-    /// The shard gets the unit with this sequence and so many rows. Gives its number; the first has 1.
+    /// Notes that the shard gets a unit. Returns the unit's number in that shard, counted from 1.
     pub fn give(&mut self, shard: ShardId, sequence: u64, rows: usize) -> u64 {
         let shard = &mut self.shards[usize::from(shard.0)];
         let rows = rows as u32;
@@ -93,8 +94,8 @@ impl InFlight {
         shard.done + shard.units.len() as u64
     }
 
-    /// The shard is done with the units that have these sequences. Whether some that it was done with early count now:
-    /// then more is free than what these units used.
+    /// Notes that the shard has finished the units with these sequence numbers. Returns true if units that it
+    /// finished out of turn are now released too, so that more keys are free than these units used.
     pub fn done(&mut self, shard: ShardId, sequences: impl Iterator<Item = u64>) -> bool {
         let shard = &mut self.shards[usize::from(shard.0)];
         for sequence in sequences {
@@ -123,7 +124,8 @@ impl InFlight {
         self.shards.iter().all(|shard| shard.rows >= rows)
     }
 
-    /// The shard that has the fewest units. Changes do not wait behind a chunk where they need not.
+    /// The shard with the fewest chunks, and then the fewest units, so that changes do not needlessly wait
+    /// for a chunk.
     pub fn least_busy(&self) -> ShardId {
         let busy = self.shards.iter().map(|shard| (shard.chunks, shard.units.len())).zip(0..);
         ShardId(busy.min().map_or(0, |(_, shard)| shard))
@@ -164,14 +166,14 @@ impl InFlight {
         self.has(there.shard, last).then_some(there.shard)
     }
 
-    /// The shards with children of a row with this key that comes or goes.
+    /// The shards with unfinished changes of references to the parent row with this key.
     pub fn children(&self, key: KeyHash) -> impl Iterator<Item = ShardId> {
         let noted = self.children.get(&key).into_iter().flatten();
         noted.filter(|(shard, last)| self.has(*shard, *last)).map(|(shard, _)| *shard)
     }
 
-    /// Whether a unit that used a key so, and that its shard is done with, was the last that others had to stay in
-    /// order with: all of them, or the children of its row.
+    /// Whether finishing a unit with this use of the key has freed it, either entirely or for the children of
+    /// its row.
     pub fn is_freed(&self, key: KeyHash, of: Use) -> bool {
         if of == Use::Refers {
             return self.children.get(&key).is_none_or(|noted| noted.len() > self.children(key).count());
@@ -179,7 +181,7 @@ impl InFlight {
         self.rows(key, Use::Holds).is_none() || (of == Use::Changes && self.rows(key, Use::Refers).is_none())
     }
 
-    /// Forgets the keys that are free, whenever most of what is noted may be.
+    /// Removes the free keys whenever the number of recorded keys has doubled.
     pub fn tidy(&mut self) {
         if self.rows.len() + self.children.len() <= self.keys_max {
             return;
@@ -202,7 +204,7 @@ impl InFlight {
 mod tests {
     use super::*;
 
-    /// As when it tries one by one what it could not commit together, in the order of pulling.
+    /// This happens when a shard retries a failed batch one unit at a time, in the order of pulling.
     #[test]
     fn a_key_is_held_until_its_own_unit_is_done_whatever_the_order() {
         let (shard, [late, early]) = (ShardId(1), [KeyHash(1), KeyHash(2)]);

@@ -11,7 +11,7 @@ use crate::hold::line::{BlownFuse, Stretch};
 use crate::scn::Scn;
 use crate::tables::TableName;
 
-/// Of one life of a line.
+/// The guard for the cascades of one queue, until its next recovery.
 #[derive(Debug, Clone)]
 pub struct CascadeFuse {
     fuse: Fuse,
@@ -29,7 +29,7 @@ impl CascadeFuse {
         CascadeFuse { fuse: Fuse::new(limit), passes, passed: BTreeSet::new(), blown: Vec::new() }
     }
 
-    /// None: the cascade may continue. Otherwise that depends on the size of the table.
+    /// Returns `None` if the cascade may continue. Otherwise that depends on the size of the table.
     pub fn admit(&mut self, loss: &CascadeLoss) -> Option<Losses> {
         let CascadeLoss { table, rows, parent, scn, time } = loss;
         if self.passes.iter().any(|pass| pass.first == *scn || pass.covers(parent, *scn, *time)) {
@@ -51,7 +51,7 @@ impl CascadeFuse {
         blows
     }
 
-    /// Where it blew in this transaction, if it did.
+    /// Where the guard was tripped in this transaction, if it was.
     pub fn blown_at(&self, scn: Scn) -> Option<BlownFuse> {
         self.blown.iter().find(|blown| blown.scn == scn.transaction()).cloned()
     }

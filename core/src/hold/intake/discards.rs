@@ -1,4 +1,5 @@
-//! Rows that a line leaves out because they were skipped. Each is recorded before the line moves past it.
+//! Removes from a delivery the rows that an operator has skipped and those of other queues. Skipped rows are
+//! recorded in the conflict log before the queue moves past them.
 
 use std::sync::Arc;
 
@@ -21,7 +22,8 @@ pub struct Discards {
 }
 
 impl Intake {
-    /// The delivery without the rows of other lines and without skipped rows; None: it has neither.
+    /// The delivery without skipped rows and without the rows of other queues. Returns `None` if it has
+    /// neither.
     pub(super) fn cut(&self, delivery: &Delivery, time: Micros) -> Option<Delivery> {
         let fates = self.fates(delivery, time)?;
         let rows = delivery.transaction.rows()?;
@@ -29,7 +31,8 @@ impl Intake {
         (!rows.rows.iter().all(is_applied)).then(|| delivery.keeping(is_applied))
     }
 
-    /// The skipped rows of this delivery and of those that wait after it; None: it has none that are not recorded.
+    /// The skipped rows of this delivery and of those that wait after it. Returns `None` if this delivery has
+    /// none that still need recording.
     pub(super) fn unrecorded(&self, delivery: &Delivery, time: Micros) -> Option<Discards> {
         let scn = delivery.transaction.header.scn;
         let first = (scn > self.recorded_to).then(|| self.discarded(delivery, time))??;
@@ -58,7 +61,7 @@ impl Intake {
         rows.rows.iter().any(is_skipped).then(|| Arc::new(delivery.keeping(is_skipped)))
     }
 
-    /// Tells what becomes of each row; None: all are applied.
+    /// Returns a function that classifies each row, or `None` if all rows are applied.
     fn fates<'a>(
         &'a self,
         delivery: &'a Delivery,

@@ -1,7 +1,8 @@
-//! Changes that must not overtake the changes of other lines.
+//! Detects changes that must not overtake the changes of held tables: removals of their parent rows, and
+//! writes to migration tables.
 //!
-//! The main line never waits for them: it gives their tables to a new side line. A side line waits until its
-//! [limit](crate::hold::limit) allows them.
+//! The main queue never waits for such a change. It gives the change's tables to a new held-table queue. A
+//! held-table queue waits until its [limit](crate::hold::limit) allows the change.
 
 use super::{Arrival, Gate, Intake, IntakeRules};
 use crate::ddl::DdlPolicy;
@@ -10,7 +11,7 @@ use crate::delivery::Delivery;
 use crate::scn::Scn;
 use crate::tables::TableName;
 
-/// A change in the main line that has to wait for tables that are already held.
+/// A change in the main queue that has to wait for tables that are already held.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DependentChange {
     pub scn: Scn,
@@ -26,7 +27,7 @@ pub enum Dependence {
     Bookkeeping,
 }
 
-/// The gate for a delivery of the main line that has only the rows of that line.
+/// The gate for a delivery of the main queue that has only the rows of that queue.
 pub(super) fn of_rows(rules: &IntakeRules, delivery: &Delivery) -> Option<Gate> {
     if rules.own.is_some() || rules.lines.0.is_empty() {
         return None;
@@ -39,7 +40,7 @@ pub(super) fn of_rows(rules: &IntakeRules, delivery: &Delivery) -> Option<Gate> 
         .or_else(|| gate(migration_tables(rules, delivery).cloned().collect(), Dependence::Bookkeeping))
 }
 
-/// The gate for a statement on these tables, which are all in the main line.
+/// The gate for a statement on these tables, which are all in the main queue.
 pub(super) fn of_statement(
     rules: &IntakeRules,
     (scn, change): (Scn, &SchemaChange),
@@ -52,7 +53,7 @@ pub(super) fn of_statement(
     waits.then(|| Gate::Depends(DependentChange { scn, tables: tables.to_vec(), cause: Dependence::Removal }))
 }
 
-/// The line's own migration tables that the delivery writes to.
+/// The queue's own migration tables that the delivery writes to.
 fn migration_tables<'a>(
     rules: &'a IntakeRules,
     delivery: &'a Delivery,
@@ -70,7 +71,7 @@ impl Intake {
             return false;
         };
         let scn = delivery.transaction.header.scn.transaction();
-        // Other rows may pass a statement of this line that is to be tried again.
+        // Other rows may overtake a statement of this queue that will be retried.
         let is_in_order = !self.defers && self.bookkeeping_until.is_none_or(|until| scn <= until);
         if is_in_order || scn <= self.admitted {
             return false;
@@ -83,7 +84,7 @@ impl Intake {
             || is_large && held.any(|table| table.is_schema() || rules.migration_tables.contains(table))
     }
 
-    /// The SCN before which (exclusive) the line has applied everything, if its watermark is here.
+    /// The SCN before which (exclusive) the queue has applied everything, given its watermark.
     pub fn applied_before(&self, watermark: Scn) -> Scn {
         let next = self.queue.iter().find(|(arrival, _)| !matches!(arrival, Arrival::Progress(..)));
         let next =

@@ -1,4 +1,5 @@
-//! Whether a statement is a line's matter.
+//! Decides whether an arriving DDL statement concerns this queue. If it does, the intake stops at a gate
+//! until the statement is [settled](crate::hold::settle).
 
 use std::sync::Arc;
 
@@ -21,35 +22,36 @@ use crate::tables::{TableName, may_be_chosen};
 use crate::time::Micros;
 use crate::transaction::{Body, Ddl, DdlKind};
 
-/// A statement that a line stands at.
+/// A statement at which a queue has stopped.
 #[derive(Debug, Clone)]
 pub struct ArrivedStatement {
     pub scn: Scn,
     pub time: Micros,
     pub id: StatementId,
     pub change: SchemaChange,
-    /// Some: it is about stored objects, and `change` has only its text.
+    /// Set if the statement is about stored objects. `change` then has only its text.
     pub object: Option<ObjectStatement>,
-    /// None: it came without its event.
+    /// `None` if the statement arrived without its binlog event.
     pub settings: Option<SessionSettings>,
-    /// Those of the channel that it changes.
+    /// The channel's tables that it changes.
     pub tables: Vec<TableName>,
-    /// These and those that it hangs on: they must be in one line.
+    /// Those tables and the ones that it depends on. They must all be in one queue.
     pub involved: Vec<TableName>,
-    /// It is the target's own, or gets there by another way: here it only says that the source has run it.
+    /// The statement is the target's own, or reaches the target by another route. In this direction it only
+    /// shows that the source has run it.
     pub is_echo: bool,
-    /// An operator had it pass.
+    /// An operator has passed it.
     pub is_passed: bool,
     pub is_skipped: bool,
-    /// To be stored before anything is done about it.
+    /// New orders, which must be stored before the statement is handled.
     pub orders: Vec<LineOrder>,
 }
 
 pub(super) enum Route {
     Gate(Gate),
-    /// There is none, or nothing to do about it.
+    /// There is no statement, or nothing to do about it.
     Settled,
-    /// It stops the whole direction, or is passed over: the scheduler knows.
+    /// The scheduler decides whether it stops the whole direction or is skipped.
     Scheduler,
 }
 
@@ -73,7 +75,8 @@ pub(super) fn route(rules: &IntakeRules, orders: &mut Vec<LineOrder>, delivery: 
     let is_echo = id.origin != rules.source && rules.filter.comes_otherwise(id.origin, &tables);
     let is_destructive = change.ddl.kind == DdlKind::Destructive;
     let is_judged = rules.policy == DdlPolicy::Replicate || is_destructive && !is_echo;
-    // Such a statement is not run, and only has its table marked or copied. One way, every case of two ways is in doubt too.
+    // Such a statement is not run. Its table is only marked as unverified, or copied. Whatever makes a table
+    // unverified in a two-way channel does so in a one-way channel too.
     let is_only_marked = !is_judged
         && !is_destructive
         && (change.creates_table() || cause_of_doubt(&change, rules.policy, false).is_some());
@@ -83,7 +86,7 @@ pub(super) fn route(rules: &IntakeRules, orders: &mut Vec<LineOrder>, delivery: 
     if is_only_marked && !changes_keys {
         involved.clone_from(&tables);
     }
-    // Defaults of a schema are nothing to the tables that it has.
+    // A change of a schema's defaults does not affect its existing tables.
     let owners = match is_destructive {
         true => rules.lines.owners(&involved),
         false => involved.iter().map(|table| rules.lines.owner(table)).collect(),
@@ -130,7 +133,7 @@ pub(super) fn route(rules: &IntakeRules, orders: &mut Vec<LineOrder>, delivery: 
     Route::Gate(if owners.len() == 1 { Gate::Statement(statement) } else { Gate::Shared(statement) })
 }
 
-/// The statement that the delivery is, or that made the table of its rows.
+/// The delivery's statement, or the `CREATE TABLE ... SELECT` that produced its rows.
 fn statement_of(delivery: &Delivery) -> Option<(Ddl, Option<SessionSettings>)> {
     let query = leading(&delivery.transaction.raw)
         .and_then(|event| Query::parse(event, &Format::parse(&delivery.format).ok()?).ok());
@@ -138,7 +141,7 @@ fn statement_of(delivery: &Delivery) -> Option<(Ddl, Option<SessionSettings>)> {
         (Body::Ddl(ddl), query) => Some((ddl.clone(), query.map(|query| query.settings))),
         (Body::Rows(rows), Some(query)) => {
             let Statement::Ddl(mut ddl) = classify(&query.schema, &query.statement) else { return None };
-            // As the source's server spells it.
+            // Use the table's name as the source's server spells it.
             let made = ddl.tables.first()?.to_string().to_lowercase();
             let table = rows.tables.iter().find(|table| table.name.to_string().to_lowercase() == made)?;
             ddl.tables = vec![table.name.clone()];
@@ -150,7 +153,7 @@ fn statement_of(delivery: &Delivery) -> Option<(Ddl, Option<SessionSettings>)> {
 
 /// See [`ArrivedStatement::tables`] and [`ArrivedStatement::involved`].
 fn tables_of(rules: &IntakeRules, change: &SchemaChange) -> (Vec<TableName>, Vec<TableName>) {
-    // The source's server may have names in lower case alone.
+    // The source's server may store names in lower case.
     let filters = [rules.filter.tables.clone(), rules.filter.tables.in_lower_case()];
     let is_chosen = |name: &&TableName| filters.iter().any(|filter| may_be_chosen(filter, name));
     let tables: Vec<TableName> = change.tables_in(&rules.filter.tables).cloned().collect();

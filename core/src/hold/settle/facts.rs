@@ -1,4 +1,5 @@
-//! What the servers report about a statement and its tables.
+//! The facts that the servers report for deciding about a DDL statement: the current state of its tables, and
+//! why the target refused it.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Whether and how a statement on tables runs at the target, and what follows if it cannot.
+//! Decides whether and how a DDL statement on tables runs at the target, and which hold follows if it cannot.
 
 use super::facts::{StatementRefusal, TableLook, TablesAtTarget};
 use super::sizes::TableSizes;

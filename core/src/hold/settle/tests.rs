@@ -1,3 +1,5 @@
+//! Tests of the decision whether a DDL statement runs at the target, needs no running, or is held.
+
 use super::*;
 use crate::binlog::classify::{Statement, classify};
 use crate::binlog::settings::SessionSettings;

@@ -1,4 +1,4 @@
-//! How tables are held, released and joined again.
+//! Tests of how tables are held, released and joined again.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -40,7 +40,7 @@ fn blown() -> BlownFuse {
     BlownFuse { table: table("a"), scn: scn(5), time: NOW, cascades_into: None }
 }
 
-/// A side line that has applied everything that it has started.
+/// A held-table queue that has applied everything that it has started.
 fn idle_at(watermark: Scn) -> SideLineState {
     SideLineState {
         progress: LineProgress {
@@ -68,7 +68,7 @@ fn main_at(watermark: Scn) -> MainLineState {
     MainLineState { stored: stored(watermark), reached: watermark, may_regroup: true, is_drained: true }
 }
 
-/// The reports are those of the lines 0, 1 and so on.
+/// The reports are those of the queues 0, 1 and so on.
 fn sides<'a>(lines: &'a SideLines, ties: &'a LineTies, reports: Vec<SideReport>) -> SideReports<'a> {
     SideReports { lines, ties, reports: (0..).map(LineId).zip(reports).collect() }
 }

@@ -1,4 +1,5 @@
-//! What must not overtake a held table: removals in its parents, and the bookkeeping of migrations.
+//! Tests of the changes that must not overtake a held table: removals of its parent rows, and writes to
+//! migration tables.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -37,7 +38,7 @@ fn shop() -> ForeignKeyGraph {
     ])
 }
 
-/// The gate at which the main line stops for this change, while `orders` and `item` are held.
+/// The gate at which the main queue stops for this change, while `orders` and `item` are held.
 fn gate_of(body: Body) -> Option<Gate> {
     let held = lines(&["orders item"]);
     let rules = IntakeRules { parents: shop().held_parents(&held), ..rules(&held, None) };
@@ -133,7 +134,8 @@ fn other_rows_pass_a_statement_that_is_tried_again_but_bookkeeping_does_not() {
 /// The end of the history in the model below. Every position up to it is a transaction.
 const END: u64 = 30;
 
-/// A line in that model: its watermark, the newest transaction that it has started, and its writes to a migration table.
+/// A queue in that model: its watermark, the newest transaction that it has started, and its writes to a
+/// migration table.
 type ModelLine = (u64, u64, BTreeSet<u64>);
 
 fn progress_of((watermark, reached, _): &ModelLine) -> LineProgress {
@@ -142,7 +144,7 @@ fn progress_of((watermark, reached, _): &ModelLine) -> LineProgress {
 }
 
 proptest! {
-    /// Lines advance one transaction at a time, in any order, and are joined when they meet.
+    /// Queues advance one transaction at a time, in any order, and are joined when they meet.
     #[test]
     fn lines_never_block_each_other_and_nothing_overtakes_what_it_depends_on(
         starts in prop::collection::vec((0..20_u64, 0..4_u64, prop::collection::btree_set(1..=END, 0..3)), 2..6),
