@@ -1,4 +1,5 @@
-//! What each decision costs a row. `cargo bench -p weft-core`
+//! Benchmarks the cost per row of the decisions in `core`, without any I/O. Run it with `cargo bench -p
+//! weft-core`.
 
 #[path = "../tests/apply/support.rs"]
 #[expect(dead_code, reason = "the tests of applying need more of it")]
@@ -153,7 +154,7 @@ fn scheduling(criterion: &mut Criterion) {
     });
 }
 
-/// Runs a batch of inserts to its end at a target where everything goes well.
+/// Runs a batch of inserts to its end, against a target at which every step succeeds.
 fn decide(rule: ConflictRule, units: Vec<Unit>, ledger: &Ledger) {
     let config = ApplyConfig {
         rule,

@@ -1,4 +1,5 @@
-//! Rows that a site wrote again to keep a value are no application's writes.
+//! Tests that the applier does not treat a compensating write as an application's write, in conflicts or in
+//! the ledger.
 
 use std::sync::Arc;
 
@@ -23,7 +24,7 @@ fn third(time: u64) -> Version {
     Version::new(Micros(time), InstanceId(99))
 }
 
-/// The source's answer to a change of time 5, as it is cut down for a reader.
+/// The source's compensating write for a change of time 5, as a target receives it.
 fn answer(change: Version) -> Arc<Delivery> {
     let mut delivery = Delivery::clone(&update(10, 1, 6, Some(change)));
     let Body::Rows(rows) = &mut delivery.transaction.header.body else { panic!("it has rows") };
@@ -32,7 +33,8 @@ fn answer(change: Version) -> Arc<Delivery> {
     Arc::new(delivery)
 }
 
-/// A third site's row upon that change, which the source passes on; it knows that site to have answered `known`.
+/// A third site's row that is based on that change and relayed by the source. The source knows that the site
+/// has compensated for `known`.
 fn passed_on(change: Version, known: Version) -> Arc<Delivery> {
     let mut delivery = Delivery::clone(&update(10, 1, 6, Some(change)));
     let Body::Rows(rows) = &mut delivery.transaction.header.body else { panic!("it has rows") };
@@ -42,7 +44,7 @@ fn passed_on(change: Version, known: Version) -> Arc<Delivery> {
     Arc::new(delivery)
 }
 
-/// The source's write of time 8 upon an answer, which stands for `written`.
+/// The source's write of time 8, based on a compensating write that represents `written`.
 fn upon_an_answer(answer: Version, written: Version) -> Arc<Delivery> {
     let mut delivery = Delivery::clone(&update(10, 1, 8, Some(answer)));
     let Body::Rows(rows) = &mut delivery.transaction.header.body else { panic!("it has rows") };
@@ -59,7 +61,7 @@ fn passed_on_at(time: u64, base: Version) -> Arc<Delivery> {
     Arc::new(delivery)
 }
 
-/// Within one second an application's write may have the very version that an answer would have.
+/// Within one second, an application's write may have the very version that a compensating write would have.
 #[test]
 fn an_answer_is_in_conflict_only_where_the_change_that_it_answers_is() {
     let write = |time, base| update(10, 1, time, Some(base));
@@ -89,7 +91,8 @@ fn an_answer_is_in_conflict_only_where_the_change_that_it_answers_is() {
     }
 }
 
-/// In a mesh where all tables differ, a third site has answered the source's change, and the target that answer.
+/// In a mesh where all tables differ, a third site has compensated for the source's change, and the target
+/// for that write.
 #[test]
 fn an_answer_to_an_answer_stands_for_the_change_that_both_go_back_to() {
     let write = |time, base| update(10, 1, time, Some(base));

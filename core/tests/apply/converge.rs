@@ -1,4 +1,4 @@
-//! Whatever happens in a [`World`], at the end every key is where its greatest version put it.
+//! Tests that after any random run of a [`World`], every key has the row of its greatest version.
 
 use weft_core::filter::decide::ConflictRule;
 use weft_core::tables::TableName;

@@ -1,4 +1,5 @@
-//! Batches behind a gap in capture: rows may have been written that no version tells of.
+//! Tests of batches after a gap in capture, during which rows may have been written without getting a
+//! version.
 
 use weft_core::filter::verdict::Verdict;
 use weft_core::ledger::GAP_END;
@@ -8,8 +9,8 @@ use super::paths::{delete, local, lww, relaying, row, update};
 use super::script::Script;
 use super::support::{Builder, Change, version};
 
-/// The target's binlog was purged before it was read. An older change that had waited replaced what was written there
-/// meanwhile, and nothing said so.
+/// The target's binlog was purged before it was read. An older change then replaced a row written during the
+/// gap, and no conflict was recorded.
 #[test]
 fn a_row_that_may_have_been_written_in_a_gap_is_compared_before_it_is_replaced() {
     let (base, late) = (Some(version(5)), 20 + JUMP_MAX_US);
@@ -41,7 +42,8 @@ fn a_row_that_may_have_been_written_in_a_gap_is_compared_before_it_is_replaced()
     }
 }
 
-/// A server lost a write that others had, and its application made it again. That left no event at the relay, and went no further.
+/// A server lost a write that other sites had, and its application repeated it. The relay logged no event for
+/// that, so it was not passed on.
 #[test]
 fn an_update_upon_a_version_from_before_a_gap_is_carried() {
     let late = 21 + JUMP_MAX_US;

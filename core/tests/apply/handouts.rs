@@ -1,4 +1,4 @@
-//! What the scheduler hands out, and when, case by case.
+//! Tests of single cases of the scheduler: which units it hands to which shard, and when.
 
 use std::sync::Arc;
 
@@ -49,8 +49,8 @@ fn what_the_marks_name_is_skipped_after_a_recovery() {
     assert_eq!(scheduler.watermark().scn, scn(30));
 }
 
-/// A site passed such a transaction on in two, both with its one version. Where the next site was sent the second without
-/// what it had overwritten, as history is that is read again, it was taken for a repeat, and the old value stayed.
+/// A site relayed such a transaction as two, with the same version. When history was read again, the next
+/// site got the second one without its base. It took that for a repeat, and kept the old value.
 #[test]
 fn row_by_row_a_transaction_that_changed_one_row_twice_stays_whole() {
     let handed_out = |ids: [u64; 2], applied: Vec<ScnRange>| {
@@ -183,7 +183,7 @@ fn a_window_stays_together_and_the_next_goes_to_who_has_the_least_to_do() {
     assert_eq!(shards_of(&hand_out(&mut scheduler)), [(scn(60), 1)]);
 }
 
-/// Else a long line would not be full, however much may be in flight.
+/// Otherwise a link with a long delay would not be used fully, however much may be in flight.
 #[test]
 fn more_is_wanted_once_the_source_waits_while_a_shard_could_commit_more_together() {
     let mut config = config(Consistency::Transaction, 2);
@@ -389,8 +389,8 @@ fn shards_get_more_at_a_time_while_a_backlog_changes_many_tables() {
     }
 }
 
-/// A session had set its clock to 2040. The direction was taken to have passed everything up to then, so that what was
-/// cut off for long was refused when it came.
+/// A session had set its clock to 2040. The direction seemed to have passed everything up to then, so changes
+/// that arrived after a long outage were refused.
 #[test]
 fn a_source_time_that_nobody_has_reached_is_not_taken_for_passed() {
     let day = 86_400_000_000;
@@ -404,8 +404,9 @@ fn a_source_time_that_nobody_has_reached_is_not_taken_for_passed() {
     assert_eq!(scheduler.watermark().time, Micros(21 * day));
 }
 
-/// A backlog with hot rows came in thin slices. What had waited for two shards was spread over them again, so that the
-/// next had to wait too: ten transactions went into a commit to the end, slower than one thread of a native replica.
+/// A backlog with hot rows arrived in small slices. Groups that had waited for two shards were spread over
+/// them again, so the next ones had to wait too. Each commit had only ten transactions, which was slower than
+/// a single-threaded native replica.
 #[test]
 fn a_tangled_backlog_is_committed_in_few_batches() {
     let mut rng = StdRng::seed_from_u64(1);

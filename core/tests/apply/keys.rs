@@ -1,4 +1,5 @@
-//! Rows whose keys do not distinguish them: where such a table stops a shard, and how it is written where it does not.
+//! Tests of tables whose key hashes do not reliably identify rows: when such a table stops a shard, and how
+//! it is written otherwise.
 
 use std::sync::Arc;
 
@@ -43,7 +44,7 @@ fn rows_without_a_key_stop_the_shard_instead_of_being_folded_into_one() {
     }
 }
 
-/// A delivery of one row change whose table has a key of a collation that is not weighed.
+/// A delivery of one row change whose table has a key in a collation that Weft has no collation keys for.
 fn unweighed(n: u64, change: Change) -> Arc<Delivery> {
     Arc::new(keyed_by(9999, n, change))
 }
@@ -68,7 +69,7 @@ fn keyed_by(collation: u16, n: u64, change: Change) -> Delivery {
     delivery
 }
 
-/// utf8mb4_uca1400_ai_ci, which the first release did not weigh.
+/// utf8mb4_uca1400_ai_ci, for which the first release had no collation keys.
 const NEWLY_WEIGHED: u16 = 2304;
 
 /// The same as that release stamped it: the key's hash is another one, and all rows of the table have a value.
@@ -94,7 +95,7 @@ fn rows_stay_in_order_with_those_that_an_earlier_release_could_not_weigh() {
     assert_eq!(groups(&[ours(10, 1), ours(11, 2), of_earlier_release(12, change(3))]), [3]);
 }
 
-/// Its hash says nothing about which row it is, though the table's keys are weighed by now.
+/// Its hash does not identify the row, although Weft now computes collation keys for the table.
 #[test]
 fn a_change_that_an_earlier_release_could_not_weigh_stops_the_shard_where_versions_decide() {
     let insert = || Change::of(None, Some(row(1, 1)), version(9), None);
@@ -193,7 +194,7 @@ fn a_unique_key_over_an_expression_stops_the_shard_where_versions_decide() {
     }
 }
 
-/// One row under two spellings came, went and came again; folded by hash, the last of it was deleted.
+/// One row was inserted, deleted and inserted again under two spellings. Folding by hash deleted it last.
 #[test]
 fn keys_that_cannot_be_weighed_are_written_in_order_and_unfolded_one_way() {
     let (a, also_a) = (row(1, 1), row(2, 2));

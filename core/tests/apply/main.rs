@@ -1,4 +1,4 @@
-//! Scheduling and applying, each engine against its promises.
+//! Tests of the scheduler and of the applier's state machine, against scripted and model targets.
 
 mod answers;
 mod cascades;

@@ -1,4 +1,5 @@
-//! Rows whose keys change where there is no rule. The target takes its own values from the delete to the insert.
+//! Tests of primary key changes in a one-way channel. The target must be able to move the values of its extra
+//! columns from the old key to the new one.
 
 use std::collections::BTreeMap;
 

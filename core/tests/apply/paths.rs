@@ -1,4 +1,4 @@
-//! The steps of each way that a batch can go, against a target that answers from a script.
+//! Tests the sequence of steps for each path that a batch can take, against a scripted target.
 
 use std::sync::Arc;
 
@@ -53,17 +53,17 @@ fn batch_of(config: ApplyConfig, deliveries: &[Arc<Delivery>]) -> Apply {
     Apply::new(Batcher::new(config).batch(units), base)
 }
 
-/// At a target that passes rows on.
+/// A batch for a target that relays changes.
 pub fn relaying(deliveries: &[Arc<Delivery>]) -> Apply {
     batch_of(config(ConflictRule::LastWriteWins, true), deliveries)
 }
 
-/// Between sites that began with different rows.
+/// A batch between sites that started with different rows.
 pub fn begun_apart(deliveries: &[Arc<Delivery>]) -> Apply {
     batch_of(ApplyConfig { began_apart: true, ..config(ConflictRule::LastWriteWins, false) }, deliveries)
 }
 
-/// At a target that has a referee.
+/// A batch for a target that runs the conflict resolver.
 pub fn deciding(deliveries: &[Arc<Delivery>]) -> Apply {
     batch_of(ApplyConfig { decides: true, ..config(ConflictRule::LastWriteWins, false) }, deliveries)
 }
@@ -105,8 +105,8 @@ fn a_conflict_is_read_before_the_write_and_recorded_with_it() {
     assert_eq!(script.report().conflicts, [(Verdict::IncomingWon, 1)]);
 }
 
-/// Its site's ledger no longer reached back to what it was made upon, or it was read from the source again. A rule took the
-/// row that was there for one that had met it, and brought that back.
+/// The change had no base, because its site's ledger had forgotten it or it was read from the source again. A
+/// rule took the target's row for a conflicting one, and restored it.
 #[test]
 fn a_change_without_a_base_has_met_nobody_where_the_row_is_as_it_found_it() {
     for (here, base, alike, verdicts) in [
@@ -219,7 +219,7 @@ fn where_values_are_converted_any_update_may_leave_no_event_and_the_mark_carries
     assert_eq!((carried(Found::Yes), carried(Found::Converted)), (0, 1));
 }
 
-/// No server's row gets this far, as its capture has read it. Those of these tests are no events.
+/// A real row would have failed in capture already. The images of these tests are not binlog events.
 #[test]
 fn a_row_that_cannot_be_read_stops_as_one_that_can_be_skipped() {
     let config = ApplyConfig { row_events, ..config(ConflictRule::LastWriteWins, true) };
@@ -243,8 +243,8 @@ fn a_row_that_is_gone_with_this_version_is_not_named_again() {
     assert!(script.marks.is_empty(), "{:?}", script.marks);
 }
 
-/// Its site had left, so nobody knew any more which way its changes go, and they came back. Each state of the row left an
-/// event, which went to the others and came back again, for ever.
+/// The change's site had been removed, so its route was unknown and its changes came back. Each state of the
+/// row was logged, went to the other sites and came back again, for ever.
 #[test]
 fn of_a_transaction_that_comes_again_only_the_end_is_written_and_nothing_is_carried() {
     let (known, before) = (version(8), Some(version(5)));

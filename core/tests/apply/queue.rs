@@ -1,4 +1,4 @@
-//! The queue of a shard against a plain list.
+//! Compares a shard's queue of units with a plain list, under random operations.
 
 use proptest::prelude::*;
 use weft_core::catalog::CatalogId;

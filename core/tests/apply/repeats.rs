@@ -1,4 +1,5 @@
-//! A source loses frames that it has sent, and sends them again under the SCNs of another epoch.
+//! Tests that no change is applied twice when a source fails over and sends transactions again under the SCNs
+//! of a new epoch.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! The scheduler against its promises, under any order of acknowledgements.
+//! Property tests of the scheduler's ordering guarantees, under any order of acknowledgements from the
+//! shards.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! A target that answers from a script, and notes what it was told.
+//! A mock target that returns scripted outcomes for the applier's steps, and records the steps.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -36,7 +36,7 @@ impl LedgerView for Ledger {
     }
 }
 
-/// A target of the script: which rows are there, who holds unique values, what it answers out of turn.
+/// A scripted target: which rows exist, which rows hold unique values, and which steps get a special outcome.
 pub struct Script {
     there: BTreeSet<u64>,
     pub holders: HashMap<u64, u64>,
@@ -50,15 +50,15 @@ pub struct Script {
     pub parts: Vec<Arc<Delivery>>,
     pub marks: Vec<Mark>,
     pub writes: Vec<String>,
-    /// By the same writes.
+    /// What each of those writes replaced.
     pub replaced: Vec<Overwritten>,
     pub verdicts: Vec<Verdict>,
-    /// Of the same conflicts.
+    /// For each of those conflicts, whether both sites inserted the row.
     pub both_inserted: Vec<bool>,
     /// Ids of the rows that came in them.
     pub incoming: Vec<Option<u64>>,
     pub last: Option<Step>,
-    /// The rows are as those were that incoming changes were made upon.
+    /// The target's rows equal the before-images of the incoming changes.
     pub alike: bool,
 }
 

@@ -1,4 +1,5 @@
-//! A model of a source that nobody else writes to: random transactions, stamped.
+//! A model of a source that receives no replicated changes. It generates random transactions with their
+//! stamps.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

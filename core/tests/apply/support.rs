@@ -1,4 +1,5 @@
-//! Builds deliveries with images of our own: the engines never look into an image.
+//! Builds deliveries for the tests. Their row images have a simple private format, because the scheduler and
+//! the applier rarely decode an image.
 
 use std::sync::Arc;
 

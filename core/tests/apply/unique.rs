@@ -1,4 +1,5 @@
-//! Rows that want one unique value, on the careful way of a batch.
+//! Tests of batches in which different rows need the same unique value, so that one of them is evicted or
+//! postponed.
 
 use std::sync::Arc;
 
@@ -156,8 +157,8 @@ fn evicting(row: Row, time: u64) -> Arc<Delivery> {
     builder.change(change).build()
 }
 
-/// A site that had been away got the newer row and the eviction of its own in one batch: nothing was in the way any
-/// more, and its row went without a word in its log.
+/// A site that had been offline got the newer row and the eviction of its own row in one batch. No duplicate
+/// key occurred, so its row was deleted without a conflict record.
 #[test]
 fn a_row_that_another_site_evicted_is_recorded_where_it_was() {
     let (held, elsewhere) = (Row { id: 9, unique: 5, value: 1 }, Row { id: 8, unique: 6, value: 1 });
@@ -372,7 +373,8 @@ fn one_way_a_holder_is_evicted_on_record_but_only_in_a_table_that_is_to_be_compa
     assert_eq!(run("other").stop().kind, StopKind::DoesNotFit);
 }
 
-/// Each met only the one before it. Where the second went, the first and the third were both written, and the direction stopped.
+/// Each row was compared only with the one before it. When the second was evicted, the first and the third
+/// were both written, and the direction stopped.
 #[test]
 fn of_three_rows_of_a_batch_that_want_one_value_the_newest_alone_is_written() {
     for (times, stays) in [([9, 7, 8], 1), ([9, 8, 7], 1), ([7, 9, 8], 2), ([8, 7, 9], 3), ([7, 8, 9], 3)] {

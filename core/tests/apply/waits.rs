@@ -1,4 +1,4 @@
-//! Locks of others that are not had in time.
+//! Tests of how a large transaction handles lock wait timeouts and waits for the ledger.
 
 use weft_core::filter::decide::ConflictRule;
 use weft_core::sink::step::{Found, Outcome, RetryCause, Step};
@@ -6,7 +6,8 @@ use weft_core::sink::step::{Found, Outcome, RetryCause, Step};
 use super::paths::{batch, lww, part, update};
 use super::script::Script;
 
-/// Each wait longer than five seconds had all parts rolled back, pulled again and written again, to meet the next one.
+/// Each wait of more than five seconds rolled back all parts. They were pulled and written again, only to
+/// meet the next wait.
 #[test]
 fn a_part_that_waits_for_locks_of_others_keeps_the_parts_before_it() {
     let mut script = Script::new(&[], &[]);
@@ -31,7 +32,8 @@ fn a_part_that_is_not_written_for_locks_of_others_is_written_again_from_its_save
     assert_eq!(steps, expected.concat());
 }
 
-/// Who holds the lock may wait for rows of the parts before, in a way that the server does not see.
+/// The session that holds the lock may be waiting for rows of earlier parts, in a way that the server does
+/// not detect.
 #[test]
 fn locks_are_not_waited_for_without_end_nor_where_there_is_nothing_to_keep() {
     let mut script = Script::new(&[], &[]);

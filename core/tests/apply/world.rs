@@ -1,5 +1,5 @@
-//! Real scheduler, real engines, model server: shards, local writers, lost connections and crashes
-//! interleaved step by step.
+//! Runs the real scheduler and applier against a model server. Shards, local writers, lost connections and
+//! crashes are interleaved at random, step by step.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

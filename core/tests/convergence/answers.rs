@@ -1,7 +1,9 @@
-//! A rule chooses the same row while the sites' tables differ, and they answer each other's rows.
+//! Tests that a conflict rule chooses the same row while the sites' tables differ and the sites send each
+//! other compensating writes.
 //!
-//! Far beyond the usual seeds a story of three sites may end otherwise, by the limits that `docs/reference/conflicts.md` names: 113667 and
-//! 115444 do where no site leaves room for answers.
+//! Far beyond the usual seeds, a run with three sites may end differently, within the limits that
+//! `docs/reference/conflicts.md` names. Seeds 113667 and 115444 do so if no site leaves room for compensating
+//! writes.
 
 use rand::rngs::StdRng;
 use rand::seq::{IndexedMutRandom, IndexedRandom, SliceRandom};
@@ -65,7 +67,7 @@ impl Story {
         row
     }
 
-    /// Something arrives or is heard, or a table is altered.
+    /// Takes a random step: a change arrives, the resolver runs, or a table is altered.
     fn go_on(&mut self) {
         match self.random.random_range(0..40) {
             0 => self.world.sites.choose_mut(&mut self.random).expect("some").fail_over(),
@@ -79,7 +81,7 @@ impl Story {
         }
     }
 
-    /// The row that all have in the end. One line may lag behind the others.
+    /// The row that all sites have in the end. One link may lag behind the others.
     fn settle(&mut self) -> Option<Row> {
         self.world.cut = self.world.lines().choose(&mut self.random).copied().into_iter().collect();
         (0..self.random.random_range(0..40)).for_each(|_| self.go_on());
@@ -94,7 +96,8 @@ impl Story {
         self.world.end_equal().first().copied()
     }
 
-    /// An answer has beaten a later row at the deciding site, and was not heard yet. Who writes there now has the last word.
+    /// Whether a compensating write has beaten a later row at the deciding site, and that conflict is still
+    /// open. A write at that site now wins.
     fn is_set_back(&mut self) -> bool {
         self.world.docket().entries.iter().any(|entry| {
             let has_won = entry.verdict == Verdict::IncomingWon && entry.ruling == Ruling::Open;
@@ -112,7 +115,7 @@ impl Story {
     }
 }
 
-/// Each has several verdicts of the row, or one that is later than a change which is still under way.
+/// Each has several resolver writes to the row, or one that is later than a change still in transit.
 const RARE_SEEDS: [u64; 6] = [3_916, 7_797, 16_833, 33_545, 88_165, 107_334];
 
 fn holds(plot: fn(&mut Story)) {
@@ -142,7 +145,8 @@ fn holds(plot: fn(&mut Story)) {
 fn of_sites_that_wrote_apart_the_row_stays_that_the_rule_wants() {
     holds(|story| {
         for _ in 0..3 {
-            // A delete has no value, so that it would hang on the hearings which of its site's rows it takes along.
+            // A delete has no value, so which of its site's rows lose with it would depend on when the
+            // resolver runs.
             story.has_deleted = matches!(story.rule, PureRule::Column(_));
             let mut last = Vec::new();
             for _ in 0..story.random.random_range(1..6) {
@@ -155,7 +159,8 @@ fn of_sites_that_wrote_apart_the_row_stays_that_the_rule_wants() {
     });
 }
 
-/// The other writes upon the answers to its rows, which stand for nothing that their sites have written.
+/// The other site writes on top of compensating writes for its own rows, which represent no write of their
+/// sites.
 #[test]
 fn a_write_that_nobody_has_seen_is_not_overwritten_by_way_of_an_answer() {
     holds(|story| {
@@ -164,7 +169,7 @@ fn a_write_that_nobody_has_seen_is_not_overwritten_by_way_of_an_answer() {
         story.has_deleted = true;
         story.world.cut = story.world.lines().into_iter().filter(|(from, _)| *from == unseen).collect();
         let wanted = story.write(unseen);
-        // It has the answers of the first site, but not its write, which is older.
+        // It has the first site's compensating writes, but not that site's own write, which is older.
         story.world.pass_ms(2_000);
         story.write(other);
         story.world.cut.remove(&(unseen, other));

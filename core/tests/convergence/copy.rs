@@ -1,4 +1,5 @@
-//! Three meshed sites that begin with different rows, none of which has a version.
+//! Tests that copies make three sites in a mesh equal, when they start with different rows that have no
+//! versions.
 
 use std::collections::BTreeMap;
 

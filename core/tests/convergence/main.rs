@@ -1,7 +1,7 @@
-//! Any interleaving and any repetition of any changes at two and three sites ends equal.
+//! Tests that two or three sites end up equal after any interleaving and any repetition of their changes.
 //!
-//! The sites are models with the real ledger, stamps and decisions; see [`model`]. A failure prints
-//! its seed; `WEFT_SEED=n cargo test -p weft-core --test convergence` repeats it alone.
+//! The sites are models that use the real ledger, stamps and decisions (see [`model`]). A failure prints its
+//! seed, and `WEFT_SEED=n cargo test -p weft-core --test convergence` repeats only that run.
 
 mod answers;
 mod copy;
@@ -76,7 +76,7 @@ fn sites_end_equal_though_transactions_arrive_in_any_order_and_again() {
     all_end_equal(3, faults);
 }
 
-/// The test can fail: what it rests on is taken away, and it sees the sites differ.
+/// Shows that the test can fail: without one of the mechanisms that it checks, the sites differ.
 #[test]
 fn without_evictions_some_sites_end_different() {
     let faults = Faults { no_evictions: true, ..Faults::default() };

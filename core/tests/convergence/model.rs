@@ -1,7 +1,8 @@
-//! Sites, the channels between all of them, and what happens to them by chance.
+//! A model of several sites with channels between all of them, driven by random writes, deliveries and
+//! faults.
 //!
-//! Every site pulls the binlog of every other: what was first committed there, and all evictions.
-//! Clocks differ, stand still for a while and count whole seconds, so that equal times are common.
+//! Every site pulls from every other site's binlog the changes that originated there, and all evictions.
+//! Clocks differ, pause for a while and count whole seconds, so that equal times are common.
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};

@@ -1,4 +1,4 @@
-//! Rows are changed at one of three sites without a log, and repaired.
+//! Tests that a repair makes three sites equal after rows were changed at one of them without binary logging.
 
 use rand::Rng;
 use rand::seq::SliceRandom;

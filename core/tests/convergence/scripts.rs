@@ -1,7 +1,8 @@
-//! One script of `ALTER`s among sites that replicate statements. People run each of its steps at any sites that have come so
-//! far, and Weft brings it to the others: every site runs every step once, and nothing waits for an operator.
+//! Tests a script of `ALTER` statements among sites that replicate DDL. People run each statement at any of
+//! the sites that have reached it, and Weft replicates it to the others. Every site must run every statement
+//! once, and nothing may wait for an operator.
 //!
-//! The histories, the pairing and the ways are the real ones. There are no rows.
+//! The schema histories, the pairing of statements and the routes are real. There are no rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Single cases: what the rules make of what meets, arrives late, or is lost.
+//! Tests of single cases of the conflict resolver, with changes that conflict, arrive late or are lost.
 
 use std::collections::BTreeMap;
 
@@ -46,7 +46,7 @@ fn met(id: u64, incoming: ConflictingRow, base: Option<Version>, local: Conflict
     }
 }
 
-/// Where a conflict was overturned, its verdict has the time 21.
+/// If a conflict was overturned, its resolver write has the time 21.
 fn case(entries: Vec<Entry>, newest: Version, row: Option<Row>) -> Case {
     let is_overturned = entries.iter().any(|entry| entry.ruling == Ruling::Overturned);
     Case {
@@ -136,8 +136,8 @@ fn of_the_changes_of_one_transaction_the_last_is_judged() {
     assert_eq!((got.write, rulings(&got)), (Some(2), vec![(2, Ruling::Overturned, Why::Followed)]));
 }
 
-/// The verdict wrote A's first change again, as the deciding instance's own. Then comes A's second one,
-/// made upon the first: the rule is not asked whether the first may stay.
+/// The resolver wrote A's first change again, as the deciding instance's own. Then A's second change arrives,
+/// which is based on the first. The rule must not be asked whether the first may stay.
 #[test]
 fn a_change_made_upon_the_row_that_a_verdict_chose_follows_it() {
     let mut decided = met(1, side(v(10, A), 9), Some(v(1, D)), side(v(20, D), 5));
@@ -151,8 +151,8 @@ fn a_change_made_upon_the_row_that_a_verdict_chose_follows_it() {
     assert_eq!((got.write, rulings(&got)), (None, vec![(2, Ruling::Upheld, Why::Followed)]));
 }
 
-/// The verdict gave A's row to all. B, who comes after A and before the deciding site, had changed the
-/// row meanwhile: what stands is A's row, whoever wrote it down.
+/// The resolver gave A's row to all sites. B, which ranks after A and before the deciding site, had changed
+/// the row meanwhile. The current row still counts as A's, although the deciding site wrote it.
 #[test]
 fn a_row_that_a_verdict_chose_keeps_the_rank_of_the_site_it_came_from() {
     let mut decided = met(1, side(v(10, A), 9), Some(v(1, D)), side(v(20, D), 5));

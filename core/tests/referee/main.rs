@@ -1,19 +1,19 @@
-//! The referee: single cases told as they happen, and models of two and three sites.
+//! Tests of the conflict resolver: single cases, and random runs of models with two and three sites.
 
 mod cases;
 mod model;
 
 use model::{Rules, run, run_apart, run_in_turn};
 
-/// Whatever the order of writes, deliveries, hearings, lost answers and crashes: in the end all sites
-/// have the same row, it is the last that some site has written, no conflict is open, and there were no
-/// more verdicts than conflicts.
+/// In any order of writes, deliveries, resolver runs, lost webhook replies and crashes, all sites end up with
+/// the same row. It is the last row that some site has written, no conflict is open, and there were no more
+/// resolver writes than conflicts.
 #[test]
 fn any_interleaving_ends_equal_and_the_verdict_stands() {
     run_worlds(run, &[Rules::Column, Rules::SitePriority, Rules::Webhook]);
 }
 
-/// Sites that are given the wrong row are equal too.
+/// Sites that all get the wrong row are equal too, so this checks which row stays.
 #[test]
 fn the_last_write_of_the_first_site_stays_whatever_was_decided_before() {
     run_worlds(run_apart, &[Rules::SitePriority]);

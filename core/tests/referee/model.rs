@@ -1,6 +1,6 @@
-//! Some sites that share one row, the first of which decides. Everything is a step drawn from a seed:
-//! a write, a delivery of what one site sent to another, a hearing, an answer of the webhook, a crash
-//! of the deciding node.
+//! A model of sites that share one row, of which the first decides conflicts. Each step is drawn from a seed:
+//! a write, a delivery between two sites, a run of the resolver, a reply from the webhook, or a crash of the
+//! deciding node.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -83,7 +83,7 @@ struct World {
 /// What only the record of an incoming row has.
 const DIGITS: &str = "digits";
 
-/// Runs one world to its end; how many verdicts were written.
+/// Runs one world to its end, and returns the number of resolver writes.
 pub fn run(seed: u64, sites: usize, rules: Rules) -> usize {
     let mut world = World::new(seed, sites, rules);
     for _ in 0..world.random.random_range(4..60) {
@@ -110,7 +110,8 @@ pub fn run_apart(seed: u64, sites: usize, rules: Rules) -> usize {
         let stays = &world.sites[0].row;
         let is_right = match rules {
             Rules::SitePriority => last_writes.first().is_none_or(|first| first == stays),
-            // Which site's it is hangs on when each of their changes is heard, as their values may fall.
+            // Which site's row stays depends on when each change is resolved, because their values may
+            // decrease.
             Rules::Column | Rules::Webhook => last_writes.is_empty() || last_writes.contains(stays),
         };
         assert!(is_right, "{}: {stays:?} stays of {last_writes:?}", world.name);
@@ -118,8 +119,8 @@ pub fn run_apart(seed: u64, sites: usize, rules: Rules) -> usize {
     world.verdicts
 }
 
-/// Runs one in which each writer has the write before his. Nothing is concurrent, in whatever order it comes to the deciding site.
-/// Gives the number of conflicts on record there.
+/// Runs a world in which each writer has seen the previous write. Nothing is concurrent, in whatever order it
+/// reaches the deciding site. Returns the number of conflicts that are recorded there.
 pub fn run_in_turn(seed: u64, sites: usize, rules: Rules) -> usize {
     let mut world = World::new(seed, sites, rules);
     let mut last = None;

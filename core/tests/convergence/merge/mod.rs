@@ -1,4 +1,4 @@
-//! `conflict = "merge"` with everything that can happen to a row, at two to four sites.
+//! Random tests of the conflict rule `merge` at two to four sites, with every kind of change to a row.
 
 mod promise;
 mod rules;
@@ -22,7 +22,7 @@ enum Also {
     Crowds,
     /// Sums come near zero, and columns near their CHECK.
     Bounds,
-    /// Lines are cut for longer than ledgers remember.
+    /// Links are down for longer than the ledgers remember versions.
     LongCuts,
     /// A second unique value is computed from the sum.
     ComputedKey,
@@ -98,7 +98,7 @@ fn changes_of_a_row(rng: &mut StdRng, stored: &Stored, also: &[Also]) -> Vec<Eve
     events
 }
 
-/// Gives of how many keys something was promised.
+/// Runs one seed, and returns for how many keys a guarantee was checked.
 fn run(seed: u64, sites: usize, also: &[Also]) -> usize {
     let rng = &mut StdRng::seed_from_u64(seed);
     let table =

@@ -1,8 +1,10 @@
-//! What is promised of a row, judged by what applications did and had seen: sums are exact and each column has its latest
-//! write, unless a delete, key change or eviction of that key was concurrent with another change, or a loss is on record.
+//! Checks the guarantees of the rule `merge` for one row, from what applications wrote and had seen.
 //!
-//! A delete that its row has outlived is such a loss. The sum is exact all the same, unless the delete was made before a
-//! merge had come to its site, or was forgotten by whoever inserted the row again.
+//! Sums are exact and each column has its latest write, unless a delete, key change or eviction of that key
+//! was concurrent with another change, or a loss is recorded in the conflict log.
+//!
+//! A delete that its row has survived is such a loss. The sum is still exact then, unless the delete was made
+//! before a merge had reached its site, or was forgotten by the site that inserted the row again.
 
 use weft_core::filter::verdict::Verdict;
 use weft_core::sink::merge::{Loss, LossCause};

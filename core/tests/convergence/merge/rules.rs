@@ -1,4 +1,5 @@
-//! Each rule of merging, by the shortest story that goes wrong without it. `D` decides.
+//! Tests each rule of merging with the shortest scenario that would fail without it. `D` is the deciding
+//! site.
 
 use weft_core::filter::verdict::Verdict;
 use weft_core::sink::merge::{LossCause, MergeSide};

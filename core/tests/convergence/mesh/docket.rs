@@ -1,4 +1,4 @@
-//! The conflict log of a site that decides by a rule, and its hearings.
+//! A model of a deciding site's conflict log, which passes its open conflicts to the real resolver logic.
 
 use weft_core::filter::referee::{
     self, Answers, Case, ConflictingRow, Entry, Hearing, PureRule, Rule, Ruling, hear,
@@ -45,12 +45,13 @@ impl Docket {
         self.entries.iter().any(|entry| entry.ruling == Ruling::Open)
     }
 
-    /// No conflict waits any longer for what is under way.
+    /// Ages the conflicts, so that none waits any longer for a change in transit.
     pub fn lose_patience(&mut self) {
         self.entries.iter_mut().for_each(|entry| entry.age_us = u64::MAX);
     }
 
-    /// Closes what can be judged. Gives what the row is to become, if the rule wants another, and by which change.
+    /// Closes the conflicts that can be decided. If the rule prefers another row, returns that row and the
+    /// change that first wrote it.
     pub fn hear(
         &mut self,
         rule: &PureRule,

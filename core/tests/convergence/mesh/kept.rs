@@ -1,7 +1,8 @@
-//! Tables that differ: a site keeps its values in columns that the source of a row lacks, and answers.
+//! Models tables that differ between sites: a site preserves its values in columns that a row's source lacks,
+//! and makes compensating writes.
 //!
-//! All sites have the one table, so these columns are only thought of. The value that an answer takes away for a moment shows in `a`,
-//! as the number of its column.
+//! All sites really have the same table, so the extra columns are imaginary. The placeholder that a
+//! compensating write replaces appears in `a`, as the number of its column.
 
 use weft_core::instance::InstanceId;
 use weft_core::key_hash::KeyHash;
@@ -41,7 +42,7 @@ impl Kept {
         Row { a: TAKEN_AWAY + i64::from(only_here.trailing_zeros()), ..row }
     }
 
-    /// The mark behind which rows are written again, and those.
+    /// The mark that precedes the compensating writes, and their rows.
     pub fn answers(&mut self, target: InstanceId) -> Option<(Mark, Vec<Row>)> {
         let (rows, changes): (Vec<Row>, Vec<_>) = std::mem::take(&mut self.again).into_iter().unzip();
         let mark = self.mark.take().filter(|_| !rows.is_empty())?;

@@ -1,4 +1,4 @@
-//! Sites that run the real engine over a table in memory.
+//! Model sites in a mesh, each of which runs the real applier on a table in memory.
 
 mod docket;
 mod kept;

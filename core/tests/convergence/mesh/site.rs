@@ -1,4 +1,5 @@
-//! One site: a table and its binlog. All else is real: the engine that applies, marks, the scan, stamps and the ledger.
+//! One model site, with a table and a binlog in memory. The applier, the marks, capture, the stamps and the
+//! ledger are real.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -37,7 +38,7 @@ pub struct Site {
     merging: Merging,
     pub stored: Stored,
     pub ledger: Ledger,
-    /// False: it stamps as a site that no answer has come to yet.
+    /// If false, it assigns versions like a site that has not received a compensating write yet.
     pub leaves_room: bool,
     scanner: Scanner,
     pub frames: Vec<Transaction>,
@@ -104,7 +105,7 @@ impl Site {
         self.stored.docket = decides.then(Docket::default);
     }
 
-    /// Hears the conflicts of the row with this one's key, and writes the verdict.
+    /// Resolves the conflicts of the row with this key, and writes the row that the rule prefers.
     pub fn hear(&mut self, rule: &PureRule, of: Row, time: Micros) {
         let Stored { docket: Some(docket), rows, kept, .. } = &mut self.stored else {
             panic!("it does not decide")

@@ -1,4 +1,4 @@
-//! Sites in a mesh, of which the first merges or decides; lines that are cut, and clocks that differ.
+//! A mesh of model sites, of which the first merges or decides conflicts. Links can fail, and clocks differ.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use super::docket::Docket;
 use super::site::{Site, WINDOW_US};
 use super::table::{Event, FORMAT, Row, TABLE};
 
-/// From one site to another.
+/// A link from one site to another.
 pub type Line = (usize, usize);
 
 /// A transaction of an application.
@@ -150,7 +150,7 @@ impl World {
         self.sites[0].stored.docket.as_mut().expect("the first site decides by a rule")
     }
 
-    /// The first site hears the conflicts of the row with this one's key.
+    /// Makes the first site resolve the conflicts of the row with this key.
     pub fn hear(&mut self, rule: &PureRule, of: Row) {
         let clock = self.clock(0);
         self.sites[0].hear(rule, of, clock);
@@ -194,7 +194,7 @@ impl World {
         }
     }
 
-    /// All lines heal, and everything arrives. Gives the rows that all sites have then.
+    /// Restores all links and delivers everything. Returns the rows that all sites then have.
     pub fn end_equal(&mut self) -> Vec<Row> {
         self.cut.clear();
         self.drain();
