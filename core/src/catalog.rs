@@ -1,8 +1,9 @@
-//! The schema history: every version of every captured table, with the SCN where it began, and the
-//! format description events that the raw rows were written under.
+//! The catalog, which is the schema history of one instance. It holds every version of every captured table
+//! with the SCN at which that version began, the DDL statements, and the format description events that are
+//! needed to decode rows.
 //!
-//! A frame names table versions and formats by their ids in its instance's catalog; a reader that
-//! does not know an id yet is sent the entry first.
+//! A frame refers to table versions and formats by their ids in the catalog. A reader that does not know an
+//! id yet is sent the entry first.
 
 pub mod index;
 mod legacy;
@@ -17,19 +18,20 @@ use crate::scn::Scn;
 use crate::tables::TableName;
 use note::NoteSubject;
 
-/// Place of an entry in an instance's catalog, counted from 0, never used twice.
+/// The index of an entry in an instance's catalog, counted from 0. An id is never reused.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[rkyv(derive(Debug))]
 pub struct CatalogId(pub u32);
 
-/// A copy's chunk brings its own table version and format, which no catalog has.
+/// The id for rows of a copy. A chunk of a copy brings its own table version and format, which are in no
+/// catalog.
 pub const UNLISTED: CatalogId = CatalogId(u32::MAX);
 
 /// One entry of the schema history. Persisted and sent as rkyv; `CATALOG_FORMAT` versions it.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq, Eq)]
 pub struct CatalogEntry {
     pub id: CatalogId,
-    /// From this SCN on (inclusive), until a later entry for the same table or a later format.
+    /// The entry applies from this SCN (inclusive) until a later entry for the same table, or a later format.
     pub began: Scn,
     pub what: CatalogItem,
 }
@@ -66,21 +68,22 @@ pub struct TableVersion {
     pub name: TableName,
     /// In the order of the row images.
     pub columns: Vec<Column>,
-    /// Columns of the primary key, in key order; indexes into `columns`. Empty: none.
+    /// The columns of the primary key in key order, as indexes into `columns`. Empty if there is no primary
+    /// key.
     pub primary_key: Vec<u16>,
-    /// Secondary unique keys, and the primary key if it has a prefix. Not in the binlog: read from the server when the
-    /// version was first seen.
+    /// The secondary unique keys, and the primary key if it has a prefix. The binlog does not contain them,
+    /// so they are read from the server when the version is first seen.
     pub unique_keys: Vec<UniqueKey>,
     /// Foreign keys to unique keys of other tables or of this one. Read from the server like
     /// `unique_keys`.
     pub foreign_keys: Vec<ForeignKey>,
-    /// Names, signs and charsets came with the stream (`binlog_row_metadata=FULL`).
+    /// Whether the binlog itself gave the names, signedness and character sets (`binlog_row_metadata=FULL`).
     pub exact: bool,
 }
 
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq, Eq)]
 pub struct UniqueKey {
-    /// With the parts of a key that has a prefix: see [`index`].
+    /// The index name. For a key with a prefix, the key's parts follow the name: see [`index`].
     pub name: String,
     /// Indexes into the table's columns, in key order. Empty unless the key is on whole columns.
     pub columns: Vec<u16>,
@@ -102,33 +105,34 @@ pub struct Column {
     pub name: String,
     /// The type byte of the table map event (`MYSQL_TYPE_*`).
     pub type_code: u8,
-    /// The type's metadata of the table map event, little-endian as it stands there (0 where the
-    /// type has none).
+    /// The type's metadata from the table map event, read as little-endian. It is 0 if the type has none.
     pub meta: u16,
     pub nullable: bool,
     pub unsigned: bool,
     /// Collation id of a character column (`information_schema.collations.id`), 63 for binary; 0 if
     /// not a character column.
     pub collation: u16,
-    /// `COLUMN_TYPE` of the information schema, for example `int(10) unsigned`. None if the server
-    /// could not be asked while the version stood.
+    /// `COLUMN_TYPE` of the information schema, for example `int(10) unsigned`. It is `None` if the table was
+    /// altered again before the server could be asked.
     pub column_type: Option<String>,
-    /// `COLUMN_DEFAULT` as the information schema prints it; None where there is no default. A target is told
-    /// [the one that the column was added with](crate::ddl::added), and [its history](crate::ddl::column_history).
+    /// `COLUMN_DEFAULT` as the information schema prints it, or `None` if there is no default. A target is
+    /// instead sent [the default that the column was added with](crate::ddl::added), and [the column's
+    /// history](crate::ddl::column_history).
     pub default: Option<String>,
-    /// Computed by the server, so that it is never written by SQL; or dropped since, in what a target is told. A table may do
-    /// without it.
+    /// Whether the server computes the column, so that SQL never writes it. In the version that a target is
+    /// sent, this also flags columns that were dropped later. The target's table may lack such a column.
     pub generated: bool,
     /// Labels of ENUM and SET columns, in order; empty for other types.
     pub labels: Vec<String>,
 }
 
-/// MariaDB's types that hold bytes and are read as texts.
+/// MariaDB's types that are stored as bytes but displayed as text.
 pub const ADDRESSES: [&str; 3] = ["uuid", "inet4", "inet6"];
 
 impl Column {
-    /// Whether it may be of one of [`ADDRESSES`]. To the binlog those are BINARY(16) and BINARY(4); where the table was
-    /// altered before anybody asked the server for its types, that is all there is.
+    /// Whether the column may have one of the types in [`ADDRESSES`]. The binlog shows those as BINARY(16)
+    /// and BINARY(4). Nothing more is known if the table was altered before the server was asked for its
+    /// types.
     pub fn may_be_address(&self) -> bool {
         const BINARY_4: u16 = u16::from_le_bytes([254, 4]);
         const BINARY_16: u16 = u16::from_le_bytes([254, 16]);
@@ -138,28 +142,30 @@ impl Column {
             && matches!(self.meta, BINARY_4 | BINARY_16)
     }
 
-    /// The collation that text in the column has; None for bytes and all that is no text. The binlog
-    /// calls UUID, INET, GEOMETRY and VECTOR columns binary strings, the information schema does not.
+    /// The collation of a text column, or `None` for binary and all other types. The binlog describes UUID,
+    /// INET, GEOMETRY and VECTOR columns as binary strings, but the information schema does not.
     pub fn text_collation(&self) -> Option<u16> {
         (self.collation != 0 && self.collation != BINARY).then_some(self.collation)
     }
 }
 
-/// Whether a server takes the names for one column's: they have no case, whatever the names of its tables have.
+/// Whether two names refer to the same column. Column names are case-insensitive, even where table names are
+/// not.
 pub fn is_same_column(a: &str, b: &str) -> bool {
     let lower = |name: &str| name.chars().flat_map(char::to_lowercase).collect::<String>();
     a.eq_ignore_ascii_case(b) || !a.is_ascii() && lower(a) == lower(b)
 }
 
 impl TableVersion {
-    /// Whether the keys name columns that are there. What comes from another node may say anything.
+    /// Whether all keys refer to existing columns. A version that was received from another node must be
+    /// checked.
     pub fn is_sound(&self) -> bool {
         let keyed = self.primary_key.iter().chain(self.foreign_keys.iter().flat_map(|key| &key.columns));
         let mut keyed = keyed.copied().chain(self.unique_keys.iter().flat_map(UniqueKey::part_columns));
         keyed.all(|column| usize::from(column) < self.columns.len())
     }
 
-    /// Whether nothing identifies its rows: it has neither a primary key nor a unique key that serves as one.
+    /// Whether the table has neither a primary key nor a unique key that serves as one.
     pub fn is_keyless(&self) -> bool {
         self.primary_key.is_empty()
     }
@@ -169,9 +175,9 @@ impl TableVersion {
         self.columns.iter().position(|column| is_same_column(&column.name, name))
     }
 
-    /// Whether raw row images of this version can be handed to a table shaped like `target`: the
-    /// same columns in the same order, of types that the server prints alike. A table that keeps what its rows were is
-    /// to write that itself, which it does for statements.
+    /// Whether raw row images of this version can be applied to the table `target`. That requires the same
+    /// columns in the same order, with identical types. A system-versioned table never fits, because it must
+    /// write its own history, which it does only for SQL statements.
     pub fn images_fit(&self, target: &TableVersion) -> bool {
         self.columns.len() == target.columns.len()
             && !target.is_versioned()

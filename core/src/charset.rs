@@ -1,4 +1,5 @@
-//! Which character set a collation belongs to, by its id.
+//! Maps collation ids to character sets, and decodes text in the character sets that Weft knows. The binlog
+//! identifies the character set of a column or a statement only by a collation id.
 
 /// Collation id of binary strings.
 pub const BINARY: u16 = 63;
@@ -115,17 +116,18 @@ const RANGES: &[(u16, u16, &str)] = &[
     (3072, 3327, "utf32"),
 ];
 
-/// MariaDB's NO PAD collations are those with 1024 less, without padding.
+/// The id of a MariaDB NO PAD collation is 1024 more than that of the same collation with padding.
 const NO_PAD: std::ops::Range<u16> = 1024..2048;
 
-/// Name of the collation's character set; None for ids of no server that this release knows.
+/// The name of the collation's character set, or `None` for an id that this release does not know.
 pub(crate) fn of_collation(id: u16) -> Option<&'static str> {
     let id = if NO_PAD.contains(&id) { id - NO_PAD.start } else { id };
     let index = RANGES.partition_point(|&(_, last, _)| last < id);
     RANGES.get(index).filter(|&&(first, ..)| first <= id).map(|&(.., name)| name)
 }
 
-/// The text, where it is of a character set that this release reads: those of Unicode, latin1, and ASCII of all others.
+/// Decodes text in a Unicode character set or in latin1. In any other character set, only ASCII text is
+/// decoded.
 pub(crate) fn text(collation: u16, bytes: &[u8]) -> Option<String> {
     match of_collation(collation) {
         Some("utf8mb3" | "utf8mb4") => Some(String::from_utf8_lossy(bytes).into_owned()),
@@ -141,7 +143,7 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
     char::decode_utf16(whole(bytes)?.iter().copied().map(unit)).map(Result::ok).collect()
 }
 
-/// None: the last unit is cut.
+/// Splits bytes into code units. Returns `None` if the last unit is truncated.
 fn whole<const WIDTH: usize>(bytes: &[u8]) -> Option<&[[u8; WIDTH]]> {
     let (units, rest) = bytes.as_chunks();
     rest.is_empty().then_some(units)
@@ -159,7 +161,7 @@ fn latin1(byte: u8) -> char {
     }
 }
 
-/// Bytes of the longest character that the collation's character set has; None where that is not known.
+/// The length in bytes of the longest character in the collation's character set, if that is known.
 pub(crate) fn character_bytes_max(collation: u16) -> Option<usize> {
     Some(match of_collation(collation)? {
         "utf8mb4" | "utf16" | "utf16le" | "utf32" | "gb18030" => 4,

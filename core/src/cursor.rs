@@ -1,6 +1,7 @@
-//! Reads fields from the front of a byte slice, never past its end.
+//! A bounds-checked reader of binary fields, used by the parsers of binlog events and GTIDs. Truncated or
+//! invalid input gives a [`Malformed`] error and never a panic.
 
-/// Bytes that do not hold what their format promises. Stop: reading them again gives the same.
+/// The bytes do not match their format. A retry would give the same error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
     #[error("{what} is truncated")]
@@ -80,8 +81,9 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// An unsigned integer of MySQL's serialization library: as many ones at the low end of the first
-    /// byte as there are bytes behind it, then a zero, then the number; eight ones: 8 bytes follow.
+    /// Reads an unsigned integer of MySQL's serialization library. The low bits of the first byte are a one
+    /// for each byte that follows, and then a zero. The remaining bits hold the number. After eight ones, the
+    /// number is in the next 8 bytes.
     pub(crate) fn variable(&mut self) -> Result<u64, Malformed> {
         let first = self.u8()?;
         let more = first.trailing_ones();
@@ -94,7 +96,7 @@ impl<'a> Cursor<'a> {
         Ok(high << (7 - more) | u64::from(first) >> (more + 1))
     }
 
-    /// Bytes behind their length-encoded count.
+    /// Reads a length-encoded count, and then that many bytes.
     pub(crate) fn packed_bytes(&mut self) -> Result<&'a [u8], Malformed> {
         let len = self.packed()?;
         self.take(usize::try_from(len).unwrap_or(usize::MAX))

@@ -1,4 +1,6 @@
-//! What a pull delivers, and the units that it is scheduled in.
+//! The types in which a target's node handles changes that it has pulled from a source. A [`Delivery`] is a
+//! frame together with the table definitions that are needed to decode it. A [`Unit`] is the part of a
+//! delivery that is scheduled onto one shard.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -17,7 +19,7 @@ use crate::tables::TableName;
 use crate::time::Micros;
 use crate::transaction::{Body, Part, RowStamp, Rows, Span, Transaction, TransactionHeader};
 
-/// The versions of a transaction's tables: one, nearly always, which then needs no memory of its own.
+/// The versions of a transaction's tables. There is nearly always just one, which needs no allocation.
 pub type TableVersions = SmallVec<[Arc<TableVersion>; 1]>;
 
 /// A pulled frame with all that is needed to read its rows.
@@ -26,16 +28,17 @@ pub struct Delivery {
     pub transaction: Transaction,
     /// Parallel to [`Rows::tables`].
     pub tables: TableVersions,
-    /// The format description event of `raw`, canonical.
+    /// The canonical format description event under which `raw` was written.
     pub format: Arc<[u8]>,
-    /// Why its rows must not be applied: a transform does not fit them.
+    /// Set if a transform failed on the rows, which must therefore not be applied.
     pub refused: Option<Box<Reason>>,
-    /// Its one row is [merged](crate::sink::merge): no server has checked it, or computed its generated columns.
+    /// Whether the only row is the result of a [merge](crate::sink::merge). No server has validated that row
+    /// or computed its generated columns.
     pub merged: bool,
 }
 
 impl Delivery {
-    /// Rows that are from no binlog, but belong at this SCN and time of the source.
+    /// Creates a delivery of rows that come from no binlog, but belong at this SCN and time of the source.
     pub fn unlogged(
         (scn, commit_time): (Scn, Micros),
         rows: Rows,
@@ -54,7 +57,7 @@ impl Delivery {
         Delivery { transaction: Transaction { header, raw }, tables, format, refused: None, merged: false }
     }
 
-    /// The same with only the wanted ones of its rows, and only their tables.
+    /// Returns a copy with only the wanted rows and their tables.
     #[must_use]
     pub fn keeping(&self, wanted: impl Fn(&RowStamp) -> bool) -> Delivery {
         let Some(rows) = self.transaction.rows() else { return self.clone() };
@@ -80,11 +83,11 @@ impl Delivery {
         self.transaction.header.format != UNLISTED
     }
 
-    /// The table map event of one of its tables, for rows that are told on. It names the key that rows are known by:
-    /// that of a versioned table has one column more in the binlog.
+    /// The table map event of one of the tables, for rows that are relayed. It declares the key by which Weft
+    /// identifies rows. In the binlog, the key of a system-versioned table has one more column.
     ///
     /// # Errors
-    /// It is none.
+    /// The bytes are not a valid table map event.
     pub fn table_map(&self, table: u16) -> Result<Cow<'_, [u8]>, Malformed> {
         let at = usize::from(table);
         let used = self.transaction.rows().and_then(|rows| rows.tables.get(at));
@@ -96,7 +99,7 @@ impl Delivery {
     }
 }
 
-/// How far the transactions of a source may pass or be cut into each other.
+/// How far a source's transactions may be reordered or split at the target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Consistency {
@@ -109,15 +112,15 @@ pub enum Consistency {
     Row,
 }
 
-/// Sequences from here on are of chunks, which have no place in the order of pulling.
+/// Sequence numbers from this one upwards belong to chunks of a copy, which are outside the order of pulling.
 const FIRST_CHUNK: u64 = 1 << 63;
 
-/// Counts the chunks of a [copy](crate::copy) in one life of a direction.
+/// Numbers the chunks of a [copy](crate::copy) within one incarnation of a direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ChunkId(pub u64);
 
 impl ChunkId {
-    /// None: the unit with this sequence is no chunk.
+    /// Returns `None` if the unit with this sequence number is not a chunk.
     pub fn of_sequence(sequence: u64) -> Option<ChunkId> {
         sequence.checked_sub(FIRST_CHUNK).map(ChunkId)
     }
@@ -126,7 +129,7 @@ impl ChunkId {
 /// What a chunk of a [reload](crate::copy::reload) does instead of writing rows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ChunkTask {
-    /// Deletes some rows of this table of the target, and none only if it is empty.
+    /// Deletes some rows of this table at the target. It deletes none only if the table is empty.
     DeleteSome(TableName),
     /// Stores the direction's watermark in a mark.
     Mark,
@@ -139,13 +142,13 @@ pub struct Unit {
     pub delivery: Arc<Delivery>,
     /// Indexes into [`Rows::rows`], end exclusive.
     pub rows: std::ops::Range<u32>,
-    /// Of the whole transaction (`row` 0), or of the one row.
+    /// The SCN of the whole transaction (`row` is 0), or of the single row.
     pub scn: Scn,
-    /// Place in the order in which the channel pulled its units. Two whose sequences are neighbours
-    /// have nothing between them that is yet to be applied. The parts of a large transaction share one.
+    /// The unit's number in the order of pulling. Between two units with consecutive numbers, nothing remains
+    /// to be applied. The parts of a large transaction share one number.
     pub sequence: u64,
-    /// These three are the delivery's. They stand here too because units are counted and queued long after their
-    /// deliveries were last read, which is slow to do again.
+    /// This field and the next two are cached from the delivery. Units are counted and queued long after
+    /// their delivery was last read, and reading it again would be slow.
     part: Option<Part>,
     table: Option<CatalogId>,
     keyless_origin: Option<InstanceId>,
@@ -153,7 +156,7 @@ pub struct Unit {
 }
 
 impl Unit {
-    /// Some rows of a delivery, by their indexes.
+    /// Creates a unit of some rows of a delivery, given by their indexes.
     pub fn new(delivery: Arc<Delivery>, rows: std::ops::Range<u32>, scn: Scn, sequence: u64) -> Unit {
         let described = delivery.transaction.rows();
         let part = described.and_then(|described| described.part);
@@ -180,7 +183,7 @@ impl Unit {
         self.task.as_deref()
     }
 
-    /// Where its rows of tables without a key were written first. None: it has no such rows.
+    /// The origin of the unit's rows in tables without a key, or `None` if it has no such rows.
     pub fn keyless_origin(&self) -> Option<InstanceId> {
         self.keyless_origin
     }
@@ -194,12 +197,13 @@ impl Unit {
         ChunkId::of_sequence(self.sequence)
     }
 
-    /// Which part of a large transaction this is; None: a whole transaction or a row of one.
+    /// Which part of a large transaction this is, or `None` for a whole transaction or a single row.
     pub fn part(&self) -> Option<Part> {
         self.part
     }
 
-    /// The table of the unit's first row, in the catalog of the node that sent it: most units have one only.
+    /// The table of the unit's first row, as an id in the sending node's catalog. Most units have only one
+    /// table.
     pub fn table(&self) -> Option<CatalogId> {
         self.table
     }

@@ -1,4 +1,5 @@
-//! Which of the two servers wrote something.
+//! Distinguishes MySQL from MariaDB. Weft calls this the flavour of a server, and needs it wherever their
+//! binlogs or their SQL differ.
 
 use std::fmt;
 
@@ -10,14 +11,15 @@ pub enum Flavour {
 }
 
 impl Flavour {
-    /// The flavour of a server that says this of its version: in `VERSION()`, `@@version_comment` or its format
-    /// description event. Its number tells nothing: both have been below and above 10.
+    /// Determines the flavour from a version string: `VERSION()`, `@@version_comment`, or the one in a format
+    /// description event. The version number is of no use, because both have had releases below and above 10.
     pub fn of_version(version: &str) -> Flavour {
         let is_mariadb = version.to_ascii_lowercase().contains("mariadb");
         if is_mariadb { Flavour::MariaDb } else { Flavour::MySql }
     }
 
-    /// What makes a replica a server of its own, for who promotes one. MySQL no longer knows the words of MariaDB.
+    /// The statements that detach a replica from its source when it is promoted. MySQL no longer accepts
+    /// MariaDB's syntax.
     pub const fn leave_replication(self) -> &'static str {
         match self {
             Flavour::MariaDb => "STOP SLAVE; RESET SLAVE ALL",

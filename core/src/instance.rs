@@ -1,11 +1,12 @@
-//! Which database server group a change belongs to.
+//! The numeric id of an instance, which is one database at a site: a server, or a primary with its replicas.
+//! This file also checks that the two ends of a direction have different server ids.
 
 use rkyv::{Archive, Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The identity of an instance on the wire, in marks and in the ledger: the low 32 bits of XXH3 of
-/// its full name (`site.instance`). The same on every node without agreement; two instances of one
-/// deployment whose names give equal ids are refused when the configuration is read.
+/// Identifies an instance on the wire, in marks and in the ledger. It is the low 32 bits of the XXH3 hash of
+/// the full name (`site.instance`), so every node computes the same id by itself. A configuration in which
+/// two instances get the same id is refused.
 #[derive(
     Archive,
     Serialize,
@@ -24,8 +25,8 @@ use xxhash_rust::xxh3::xxh3_64;
 #[rkyv(derive(Debug, PartialEq, Eq))]
 pub struct InstanceId(pub u32);
 
-/// Source and target of a direction answer with one server id: the transactions of the two could not
-/// be distinguished in their binlogs, and servers skip what carries their own id.
+/// The source and the target of a direction have the same server id. Their transactions could not be
+/// distinguished in the binlogs, and a server skips events that carry its own id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{from} and {to} both have server_id {server_id}. Give one of them another id with SET GLOBAL \
@@ -38,10 +39,10 @@ pub struct SameServerId {
     pub server_id: u32,
 }
 
-/// Whether a direction may run between servers with these ids; 0: not known, which speaks for nothing.
+/// Checks that a direction may run between servers with these ids. An id of 0 is unknown, and is accepted.
 ///
 /// # Errors
-/// [`SameServerId`] if they are known and equal.
+/// [`SameServerId`] if the ids are known and equal.
 pub fn require_distinct_ids(from: (&str, u32), to: (&str, u32)) -> Result<(), SameServerId> {
     if from.1 == 0 || from.1 != to.1 {
         return Ok(());

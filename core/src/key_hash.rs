@@ -1,4 +1,7 @@
-//! The hash that a row is known by, and maps by it.
+//! The 128-bit hash that identifies a row in frames, marks and the ledger, and a map that is keyed by it.
+//!
+//! The ledger stores one version for each hash. To store further facts about a row, Weft derives other hashes
+//! from the row's own. The functions that derive them are in this file too.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
@@ -10,16 +13,16 @@ use crate::instance::InstanceId;
 use crate::time::Micros;
 use crate::version::Version;
 
-/// 128-bit hash over a table's name, which of its keys it is, and the key's values in the weights
-/// of their types and collations. Equal keys have equal hashes; unequal ones collide with
-/// probability 2^-128 a pair. Part of the frame, mark and ledger formats.
+/// A 128-bit hash of a table's name, one of its keys, and the key's values, which are first normalized by
+/// their types and collations. Equal keys have equal hashes. Two unequal keys collide with a probability of
+/// 2^-128. The hash is part of the frame, mark and ledger formats.
 #[derive(Archive, Serialize, Deserialize, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[rkyv(derive(Debug, Clone, Copy, PartialEq, Eq))]
 pub struct KeyHash(pub u128);
 
 impl KeyHash {
-    /// The key of a row whose table has no primary key: such rows have no identity, are never
-    /// compared by version and never folded.
+    /// The key of every row in a table without a primary key. Such rows have no identity, so their versions
+    /// are never compared and their changes are never combined.
     pub const NONE: KeyHash = KeyHash(0);
 }
 
@@ -29,48 +32,54 @@ impl std::fmt::Debug for KeyHash {
     }
 }
 
-/// The key that has the version of the row's last change which the instance has [answered](crate::sink::answers).
+/// The ledger key for the version of the row's last change for which the instance `by` made a [compensating
+/// write](crate::sink::answers).
 pub fn answered(row: KeyHash, by: InstanceId) -> KeyHash {
     KeyHash(about(row, 2 + u64::from(by.0)))
 }
 
-/// The key that has the version of the application's change which this answer to another answer stands for.
+/// The ledger key for the version of the original application change, where a compensating write was made for
+/// another compensating write.
 pub fn first_answered(row: KeyHash, answer: Version) -> KeyHash {
     KeyHash(about(KeyHash(about(row, 2 << 33 | u64::from(answer.origin.0))), answer.time.0))
 }
 
-/// The key by which a frame tells that its change of the row is made upon an answer, and which application's change that stands for.
+/// The key with which a frame records that its change overwrites a compensating write. Its version is that of
+/// the application change which the compensating write represents.
 pub fn upon_answer(row: KeyHash) -> KeyHash {
     KeyHash(about(row, u64::MAX - 1))
 }
 
-/// The key that has the version of the instance's last change of the row that an answer has brought ahead of it.
+/// The ledger key for the version of the instance's last change of the row whose compensating write arrived
+/// before the change itself.
 pub fn brought_ahead(row: KeyHash, of: InstanceId) -> KeyHash {
     KeyHash(about(row, 4 << 33 | u64::from(of.0)))
 }
 
-/// The key that has the version of the instance's last change of the row whose answer has won a conflict.
+/// The ledger key for the version of the instance's last change of the row whose compensating write won a
+/// conflict.
 pub fn awaited(row: KeyHash, of: InstanceId) -> KeyHash {
     KeyHash(about(row, 3 << 33 | u64::from(of.0)))
 }
 
-/// The key that has the version with which a [verdict](crate::filter::referee) wrote the row last.
+/// The ledger key for the version with which a [verdict](crate::filter::referee) last wrote the row.
 pub fn last_verdict(row: KeyHash) -> KeyHash {
     KeyHash(about(row, u64::MAX))
 }
 
-/// The key that has the version of the change whose row this verdict wrote again.
+/// The ledger key for the version of the change whose row this verdict wrote again.
 pub fn verdict_for(row: KeyHash, verdict: Version) -> KeyHash {
     KeyHash(about(KeyHash(about(row, 5 << 33 | u64::from(verdict.origin.0))), verdict.time.0))
 }
 
-/// The key that has the version up to which the instance's changes of the row are
+/// The ledger key for the version up to which the instance's changes of the row are
 /// [overwritten](crate::filter::referee::overwritten_by).
 pub fn overwritten(row: KeyHash, of: InstanceId) -> KeyHash {
     KeyHash(about(row, 1 << 33 | u64::from(of.0)))
 }
 
-/// The key that has the version of the instance's last [removal](crate::cascade) of the row that was decided here.
+/// The ledger key for the version of the instance's last [removal](crate::cascade) of the row that the local
+/// site has decided.
 pub fn removal_decided(row: KeyHash, of: InstanceId) -> KeyHash {
     KeyHash(about(row, 6 << 33 | u64::from(of.0)))
 }
@@ -78,8 +87,9 @@ pub fn removal_decided(row: KeyHash, of: InstanceId) -> KeyHash {
 /// The upper half of the values that [`ended_at`] makes.
 const ENDED_AT: u128 = u64::from_be_bytes(*b"ended at") as u128;
 
-/// A unique value that says when a delete ended a row of a system-versioned table. A frame has no field for that time. No row
-/// holds the value, so every release takes it for one more reason to keep changes in order.
+/// Encodes, as a value of a unique key, the time at which a delete ended a row of a system-versioned table. A
+/// frame has no field for that time. No row holds the value, so every release treats it as just one more
+/// ordering constraint.
 pub fn ended_at(time: Micros) -> KeyHash {
     KeyHash((ENDED_AT << 64) | u128::from(time.0))
 }
@@ -89,7 +99,8 @@ pub fn time_ended(value: KeyHash) -> Option<Micros> {
     (value.0 >> 64 == ENDED_AT).then_some(Micros(value.0 as u64))
 }
 
-/// For a key that says something of a row, as those of [its columns](crate::ledger::columns) do.
+/// Derives the key for a fact about a row, such as the version of one of [its
+/// columns](crate::ledger::columns).
 pub(crate) fn about(row: KeyHash, what: u64) -> u128 {
     let mut bytes = [0; 24];
     bytes[..16].copy_from_slice(&row.0.to_be_bytes());
@@ -100,12 +111,12 @@ pub(crate) fn about(row: KeyHash, what: u64) -> u128 {
 /// A map from key hashes. They are hashes already, so no time goes into hashing them again.
 pub type KeyMap<V> = HashMap<KeyHash, V, BuildHasherDefault<AlreadyHashed>>;
 
-/// 64 bits of a key hash, for tables that are made by hand.
+/// Reduces a key hash to 64 bits, for custom hash tables.
 pub fn spread(key: KeyHash) -> u64 {
     (key.0 as u64) ^ ((key.0 >> 64) as u64)
 }
 
-/// Takes 64 of the 128 bits of a [`KeyHash`] as they are.
+/// A hasher that only reduces a [`KeyHash`] to 64 bits.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct AlreadyHashed(u64);
 
@@ -133,7 +144,8 @@ impl Hasher for AlreadyHashed {
 mod tests {
     use super::*;
 
-    /// Ledgers and marks have them: with another hash, a later build would not find what an earlier one knew.
+    /// Ledgers and marks store these keys. If a hash changed, a later build would not find what an earlier
+    /// one recorded.
     #[test]
     fn the_keys_about_a_row_are_those_that_are_stored() {
         let (row, site) = (KeyHash(7), InstanceId(1));

@@ -1,27 +1,27 @@
-//! What people read in a terminal or a log: lines, each of which is one whatever it speaks of.
+//! Builds text for terminals and logs, and removes control characters from it.
 //!
-//! Names of tables, columns and hosts come from outside, and so do the texts of servers. Whoever may make a table could
-//! have the terminal do things by its name, or add lines of their own to a log. So text for people is put together in
-//! [`Lines`], or goes through [`plain`] where it is written.
+//! Names of tables, columns and hosts come from outside, and so do error messages of servers. Anyone who can
+//! create a table could otherwise send escape sequences to a terminal, or forge log lines. All text for
+//! people is therefore built with [`Lines`], or passed through [`plain`] when it is written.
 
 use std::fmt::Display;
 
 use unicode_width::UnicodeWidthStr;
 
-/// A longer cell of a table pushes the rest of its own row aside, and not that of all others.
+/// A table cell that is wider than this shifts the rest of its own row, and does not widen the column.
 const PADDED_MAX: usize = 70;
 
-/// The text without what would tell a terminal something, or end the line: a space stands in its place.
+/// Replaces every control character, including line breaks, with a space.
 pub fn plain(text: &str) -> String {
     text.replace(char::is_control, " ")
 }
 
-/// Lines for people. Only this type ends a line.
+/// Lines of output. Only this type adds line breaks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Lines(String);
 
 impl Lines {
-    /// This line alone.
+    /// Creates output of a single line.
     pub fn of(line: impl Display) -> Lines {
         let mut lines = Lines::default();
         lines.add(line);
@@ -33,7 +33,7 @@ impl Lines {
         self.0.push('\n');
     }
 
-    /// An empty line between what is there and what comes, if something is there.
+    /// Adds an empty line, unless the output is still empty.
     pub fn gap(&mut self) {
         if !self.0.is_empty() {
             self.0.push('\n');

@@ -1,4 +1,4 @@
-//! A place in an instance's history as a person names it.
+//! A point in an instance's history as a user types it: an SCN, or a time in UTC.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,12 +6,12 @@ use std::str::FromStr;
 use crate::scn::Scn;
 use crate::time::{Micros, Utc};
 
-/// By what was committed last then, or by the time.
+/// A point in an instance's history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Moment {
-    /// Everything up to here (inclusive) is committed.
+    /// The point at which everything up to this SCN (inclusive) is committed.
     Scn(Scn),
-    /// Everything is committed that was committed by then.
+    /// The point at which everything up to this time is committed.
     Time(Micros),
 }
 

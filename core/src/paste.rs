@@ -1,5 +1,5 @@
-//! Commands and statements that people paste into a shell or an SQL client. They contain names that any user of a database
-//! can choose, so each name must stay one name when it is pasted.
+//! Quotes the commands and statements that Weft suggests for pasting into a shell or an SQL client. They
+//! contain names that any database user can choose, so no name may be able to inject a command.
 
 use std::fmt::Write as _;
 
@@ -53,7 +53,8 @@ fn respelled(statement: &str) -> Option<String> {
     (!line.contains(char::is_control)).then(|| line.trim().to_owned())
 }
 
-/// White space and comments. None: a comment may end with its line, or confuse the client.
+/// Appends the white space and comments between two tokens. Returns `None` for a comment that ends at a line
+/// break or could confuse the client.
 fn push_gap(line: &mut String, gap: &str) -> Option<()> {
     if gap.contains(['#', '\\', ';', '\'', '"', '`']) || gap.contains("--") {
         return None;

@@ -1,12 +1,15 @@
-//! Repair: whose rows are right where sites differ, and with which version that site restates them.
+//! The decisions of a repair: which site has the correct rows when sites differ, and with which version that
+//! site restates them.
 //!
-//! To *restate* a row is to log it as it is, or that there is none, with a new version. It then travels like any change,
-//! so the argument why sites converge stays as it is. Two rules keep it from costing a right row:
+//! To *restate* a row is to log its current contents, or its absence, with a new version. The row is then
+//! replicated like any other change, so the sites converge for the usual reasons. Two rules prevent the loss
+//! of a correct row:
 //!
-//! - Rows that hold one unique value at different sites are a *group*, and are restated together. One alone would meet
-//!   the other at the wrong site, and one of them be evicted everywhere.
-//! - A group has one version, above all that its rows had and above the time of evictions. So each row wins against
-//!   whatever holds its value, and against its own eviction, in whichever order a relay hands them on.
+//! - Rows that hold the same unique value at different sites form a *group*, and are restated together. A row
+//!   that was restated alone would collide with the other one, and one of them would be evicted at all sites.
+//! - All rows of a group get one version, which is greater than their earlier versions and than the time used
+//!   for evictions. Each row therefore wins against any row that holds its value, and against its own
+//!   eviction, in whichever order they are relayed.
 
 use std::collections::BTreeMap;
 
@@ -16,20 +19,20 @@ use crate::scn::Scn;
 use crate::time::Micros;
 use crate::version::Version;
 
-/// What one site that takes writes has of one key.
+/// The state of one key at one writable site.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SeenRow<R> {
-    /// Equal where the rows are, or are missing alike.
+    /// Equal at two sites if they have the same row, or if both lack it.
     pub row: R,
     pub version: Option<Version>,
 }
 
-/// What the ledgers say of time.
+/// The time limits that the sites' ledgers impose on a repair.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct LedgerTimes {
-    /// Some ledger has dropped older versions, so they tell nothing.
+    /// At least one ledger has dropped versions older than this, so such versions are ignored.
     pub horizon: Micros,
-    /// Above the time of evictions, and below that of any new write.
+    /// A time after that used for evictions, and before that of any new write.
     pub recent: Micros,
 }
 
@@ -40,25 +43,27 @@ impl LedgerTimes {
         LedgerTimes { horizon: ledger.horizon(), recent: floor.plus(ahead_us / 2 + 1) }
     }
 
-    /// Of both sites.
+    /// Combines the limits of two sites.
     #[must_use]
     pub fn and(self, other: LedgerTimes) -> LedgerTimes {
         LedgerTimes { horizon: self.horizon.max(other.horizon), recent: self.recent.max(other.recent) }
     }
 }
 
-/// Who is right about a group; sites by their index.
+/// What the versions show about a group. Sites are given by their index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Judgement {
-    /// All have the same.
+    /// All sites have the same rows.
     Agreed,
-    /// This site has each row as its greatest version left it.
+    /// This site has the newest version of every row.
     Newest(usize),
-    /// Only a person knows: a row differs under one version, or no site has the newest of all rows.
+    /// An operator must decide, because a row differs under the same version, or no site has the newest
+    /// version of all rows.
     Undecided,
 }
 
-/// Judges a group, of which nothing is under way. `group`: for each key, what each site has.
+/// Compares the versions of a group that has no changes in flight. `group` has the state of each key at each
+/// site.
 pub fn judge<R: PartialEq>(group: &[Vec<SeenRow<R>>], times: LedgerTimes) -> Judgement {
     if group.iter().all(|key| key.iter().all(|seen| seen.row == key[0].row)) {
         return Judgement::Agreed;
@@ -72,19 +77,20 @@ pub fn judge<R: PartialEq>(group: &[Vec<SeenRow<R>>], times: LedgerTimes) -> Jud
     right.map_or(Judgement::Undecided, Judgement::Newest)
 }
 
-/// Who is right where versions do not tell; sites by their index.
+/// Which site is correct if the versions do not decide. Sites are given by their index.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Authority {
     Nobody,
-    /// Where another site has a newer change, the group is left alone: either way might undo thousands of rows.
+    /// The operator named this site. If another site has a newer change, the group is left alone, because
+    /// either choice might undo thousands of rows.
     Named(usize),
-    /// Named together with the rows: whatever versions tell.
+    /// The operator named this site together with the rows, so it is correct whatever the versions are.
     Overruling(usize),
-    /// Of a copy: the first of these that has a row or a version of the group, else the last.
+    /// For a copy: the first of these sites that has a row or a version of the group, or else the last.
     Ranked(Vec<usize>),
 }
 
-/// Why a site is right.
+/// Why a site was chosen as correct.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ground {
     /// Only targets of one-way channels differ.
@@ -93,7 +99,7 @@ pub enum Ground {
     Authority,
 }
 
-/// Why nobody is.
+/// Why no site could be chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Undecided {
     NoAuthority,
@@ -101,10 +107,11 @@ pub enum Undecided {
 }
 
 impl Authority {
-    /// Who is right about a group, of which nothing is under way. `has_rows`: whether a site has any of them.
+    /// Chooses the correct site for a group that has no changes in flight. `has_rows` returns whether a site
+    /// has any row of the group.
     ///
     /// # Errors
-    /// Nobody is.
+    /// No site can be chosen.
     pub fn choose<R: PartialEq>(
         &self,
         group: &[Vec<SeenRow<R>>],
@@ -130,7 +137,8 @@ impl Authority {
     }
 }
 
-/// The version with which `by` restates the group: as old as it may be, so that a write made meanwhile wins.
+/// The version with which the instance `by` restates the group. It is as old as possible, so that a
+/// concurrent write wins.
 pub fn restated_version<R>(group: &[Vec<SeenRow<R>>], times: LedgerTimes, by: InstanceId) -> Version {
     let above = group.iter().flatten().filter_map(|seen| Some(seen.version?.time.plus(1)));
     Version::new(above.fold(times.recent, Micros::max), by)
@@ -161,19 +169,19 @@ impl BarrierState {
     }
 }
 
-/// What two looks at a key, with a barrier between, say of its repair.
+/// The state of a key's repair, judged by reading the key before and after a barrier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyProgress {
-    /// All have the same, or an application wrote it meanwhile: the whole row travels.
+    /// All sites have the same row, or an application has written it since, which replicates the whole row.
     Over,
     Open,
-    /// It was restated, that has arrived, and it differs.
+    /// The row was restated and that change has arrived, but the row still differs.
     Unmended,
 }
 
 impl KeyProgress {
-    /// `restated`: with which version it was ordered to be. `before` and `now`: its greatest version at the two looks;
-    /// `before` is None at the first.
+    /// `restated` is the version with which the row was to be restated. `before` and `now` are its greatest
+    /// version at the previous and the current reading. `before` is `None` at the first reading.
     pub fn of(
         differs: bool,
         restated: Option<Version>,
@@ -184,7 +192,8 @@ impl KeyProgress {
         if !differs || !is_ours && before.is_some_and(|before| now > before) {
             KeyProgress::Over
         } else if is_ours && before == Some(now) {
-            // Not sooner: an order whose answer was given up may have been committed behind the barrier.
+            // This cannot be concluded sooner, because a request that timed out may have committed after the
+            // barrier.
             KeyProgress::Unmended
         } else {
             KeyProgress::Open
@@ -192,8 +201,8 @@ impl KeyProgress {
     }
 }
 
-/// Parts the keys into groups. `rivals` are two keys each that hold one unique value at different sites; the rivals of a
-/// key join its group.
+/// Divides the keys into groups. Each pair in `rivals` holds the same unique value at different sites, and
+/// belongs to one group.
 pub fn groups<K: Ord + Clone>(keys: &[K], rivals: &[(K, K)]) -> Vec<Vec<K>> {
     let mut left: BTreeMap<&K, Vec<&K>> = keys.iter().map(|key| (key, Vec::new())).collect();
     for (a, b) in rivals {
@@ -220,7 +229,8 @@ mod tests {
 
     const TIMES: LedgerTimes = LedgerTimes { horizon: Micros(3), recent: Micros(5) };
 
-    /// Keys parted by commas; of each site a letter for the row and a digit for the time, 0 for no version.
+    /// Parses keys separated by commas. For each site, a letter stands for the row and a digit for the time,
+    /// with 0 for no version.
     fn group(text: &str) -> Vec<Vec<SeenRow<u8>>> {
         let seen = |word: &str| {
             let time = word[1..].parse().ok().filter(|time| *time > 0);

@@ -1,4 +1,5 @@
-//! System change numbers: the position of a change in one instance's history.
+//! System change numbers (SCNs). An SCN is the position of a change in one instance's history. It is a binlog
+//! position together with an epoch, so that SCNs keep increasing after a failover.
 //!
 //! | bytes | field | meaning |
 //! |---|---|---|
@@ -49,7 +50,8 @@ impl Scn {
         Scn { row: 0, ..self }
     }
 
-    /// Behind all of earlier epochs and before all of its own; no place in a file.
+    /// An SCN after all those of earlier epochs, and before all those of this epoch. It is not a position in
+    /// a file.
     pub const fn epoch_start(self) -> Scn {
         Scn::of_transaction(self.epoch, 0, 0)
     }
@@ -139,17 +141,18 @@ impl<'de> serde::Deserialize<'de> for Scn {
     }
 }
 
-/// A place in the target's own binlog.
+/// A position in one server's binlog, without an epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct LogPosition {
     /// Number of the binlog file.
     pub log_index: u32,
-    /// Bytes from its start.
+    /// The offset in bytes from the start of the file.
     pub log_pos: u64,
 }
 
 impl LogPosition {
-    /// A position in the binlog file with this name, such as `binlog.000007`; None: the name ends in no number.
+    /// A position in the binlog file with this name, such as `binlog.000007`. Returns `None` if the name does
+    /// not end in a number.
     pub fn in_file(file: &str, log_pos: u64) -> Option<LogPosition> {
         Some(LogPosition { log_index: file.rsplit('.').next()?.parse().ok()?, log_pos })
     }

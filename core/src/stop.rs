@@ -20,7 +20,7 @@ pub struct Stop {
 }
 
 impl Stop {
-    /// The session is gone. What it had not committed is offered again after a recovery.
+    /// The connection to the target was lost. Its uncommitted changes are applied again after recovery.
     pub fn connection_lost() -> Stop {
         Stop {
             scn: None,
@@ -36,28 +36,30 @@ impl Stop {
 pub enum StopKind {
     /// The change does not fit the target (constraint, missing table or column, type).
     DoesNotFit,
-    /// Another owner holds the direction.
+    /// Another node has taken over the direction.
     Fenced,
-    /// The connection was lost: recover.
+    /// The connection was lost, and the direction must recover.
     ConnectionLost,
-    /// Older than the ledger's horizon: copy the table again.
+    /// The change is older than the ledger's horizon, so the table must be copied again.
     TooOld,
     /// A destructive DDL.
     Ddl,
-    /// The target refused (rights, read-only, disk).
+    /// The target refused the write, because a privilege is missing, it is read-only, or its disk is full.
     Refused,
     /// A change may have been merged before a failover, and an operator must decide.
     InDoubt,
-    /// Source and target have one server id.
+    /// The source and the target have the same server id.
     SameServer,
-    /// Weft met a state that cannot be: the shard died.
+    /// An internal error ended the shard.
     Broken,
-    /// Changes were scheduled without [the order](crate::channel::order) that their tables need: begin again at once.
+    /// Changes were scheduled without [the order](crate::channel::order) that their tables need. The
+    /// direction restarts at once.
     Unordered,
 }
 
 impl StopKind {
-    /// Whether it is the matter of some tables' rows, which can wait while other tables go on.
+    /// Whether the stop concerns only the rows of some tables, which can be held while other tables keep
+    /// replicating.
     pub fn is_of_rows(self) -> bool {
         matches!(self, StopKind::DoesNotFit | StopKind::TooOld)
     }

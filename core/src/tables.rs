@@ -1,4 +1,4 @@
-//! Table names and the globs that choose them.
+//! Table names, and the glob patterns such as `shop.*` with which channels and feeds select their tables.
 
 mod schema_glob;
 
@@ -10,7 +10,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 use schema_glob::could_choose_in;
 pub use schema_glob::takes_whole;
 
-/// The schema in which Weft keeps everything of its own in an instance.
+/// The schema that holds Weft's own tables in every instance.
 pub const WEFT_SCHEMA: &str = "weft";
 /// Schemas that belong to the server or to Weft itself and are never replicated.
 pub const INTERNAL_SCHEMAS: [&str; 5] =
@@ -50,7 +50,7 @@ impl TableName {
         INTERNAL_SCHEMAS.contains(&self.schema.as_str())
     }
 
-    /// Whether it stands for all tables of its schema.
+    /// Whether this name stands for all tables of its schema.
     pub fn is_schema(&self) -> bool {
         self.table == "*"
     }
@@ -76,18 +76,19 @@ impl fmt::Display for TableName {
     }
 }
 
-/// How a server compares names of schemas and tables: what its `lower_case_table_names` says.
+/// How a server compares schema and table names, as set by `lower_case_table_names`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum NameCase {
-    /// 0: as they are written.
+    /// The setting 0: names are case-sensitive.
     #[default]
     Matters,
-    /// 1 and 2: without regard to case. Its binlog has them in lower case, but for the text of statements.
+    /// The settings 1 and 2: names are case-insensitive. The binlog has them in lower case, except in the
+    /// text of statements.
     Ignored,
 }
 
 impl NameCase {
-    /// As the server's variable says.
+    /// Converts the value of the server variable.
     pub const fn of_setting(lower_case_table_names: u8) -> NameCase {
         if lower_case_table_names == 0 { NameCase::Matters } else { NameCase::Ignored }
     }
@@ -114,9 +115,9 @@ pub fn quote(identifier: &str) -> String {
     format!("`{}`", identifier.replace('`', "``"))
 }
 
-/// Chooses tables by globs over `schema.table`: `*` stands for any run of characters and `?` for
-/// one; a leading `!` takes out. A table is chosen when some glob takes it in and none takes it out.
-/// Tables of the server and of Weft are never chosen.
+/// Selects tables by globs on `schema.table`. `*` matches any sequence of characters, and `?` matches one. A
+/// leading `!` excludes tables. A table is selected if some glob includes it and none excludes it. The
+/// server's and Weft's own tables are never selected.
 #[derive(
     Archive,
     Serialize,
@@ -139,12 +140,13 @@ impl TableFilter {
         TableFilter { globs: globs.into_iter().map(Into::into).collect() }
     }
 
-    /// The same for a server that has names in lower case alone.
+    /// The same filter for a server whose names are all in lower case.
     pub fn in_lower_case(&self) -> TableFilter {
         TableFilter { globs: self.globs.iter().map(|glob| glob.to_lowercase()).collect() }
     }
 
-    /// Whether it chooses all that the other one does, as far as their globs show at a glance.
+    /// Whether this filter selects every table that `other` selects. It only compares the globs pairwise, so
+    /// it can miss some such cases.
     pub fn covers(&self, other: &TableFilter) -> bool {
         let within = |wide: &str, narrow: &str| {
             wide == narrow || !wide.contains('?') && glob_matches(wide.as_bytes(), narrow.as_bytes())
@@ -194,7 +196,8 @@ fn glob_matches(glob: &[u8], text: &[u8]) -> bool {
     glob[g..].iter().all(|&b| b == b'*')
 }
 
-/// Whether the filter chooses the table or, where all of a schema are meant, could choose one of them.
+/// Whether the filter selects the table. For a name that stands for a whole schema, whether it could select
+/// any table in it.
 pub fn may_be_chosen(filter: &TableFilter, name: &TableName) -> bool {
     match name.table.as_str() {
         "*" | STORED_OBJECTS => could_choose_in(filter, &name.schema),

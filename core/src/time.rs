@@ -52,7 +52,7 @@ impl Micros {
 }
 
 impl Micros {
-    /// As people write it.
+    /// Wraps the time for display as a date and time in UTC.
     pub const fn utc(self) -> Utc {
         Utc(self)
     }
@@ -95,7 +95,7 @@ impl fmt::Display for Utc {
     }
 }
 
-/// The text is no point in time.
+/// The text is not a valid time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("'{0}' is not a time; write it in UTC, for example 2026-12-17T13:45:07Z")]
 pub struct NotATime(pub String);
@@ -128,9 +128,9 @@ impl FromStr for Utc {
     }
 }
 
-/// How far a commit time may lie before the last heartbeat of the same binlog, or after what the clock
-/// had reached, before it is taken for wrong (a user's `SET timestamp`, a clock that was set, a statement that ran for hours before its
-/// commit): ten minutes either way, in microseconds.
+/// Ten minutes, in microseconds. A commit time is considered wrong if it is more than this before the last
+/// heartbeat in the same binlog, or more than this after the time that the clock had reached. The causes are
+/// `SET timestamp`, a clock that was changed, or a statement that ran for hours before its commit.
 pub const JUMP_MAX_US: u64 = 600_000_000;
 
 #[cfg(test)]

@@ -1,8 +1,9 @@
-//! A captured transaction: what the replicator stamps once and every later stage only reads.
+//! A captured transaction in memory. Capture creates it, and all later stages only read it. It consists of
+//! raw binlog events, and of one *stamp* for each row change, which holds the row's key hash and version.
 //!
-//! The raw bytes hold binlog events in *canonical form*: the 19-byte header with `event_size` of the
-//! event as it stands (no checksum behind it), then the body; compressed rows are unpacked. Row
-//! images are found by the offsets in the stamps, so nobody downstream walks the events again.
+//! The raw events are in *canonical form*: they are decompressed, they have no checksum, and `event_size` in
+//! the 19-byte header is adjusted to match. Each stamp has the offsets of its row images, so no later stage
+//! has to parse the events again.
 
 pub mod note;
 pub mod packed;
@@ -28,21 +29,22 @@ use note::{NoteStamp, RowNote};
 #[derive(Debug, Clone, PartialEq)]
 pub struct Transaction {
     pub header: TransactionHeader,
-    /// Canonical table map and rows events. A query event stands first where there is one: that of a statement, or
-    /// that which made the rows' table. Those that marks [carry](crate::stamp::carried) stand last.
+    /// Canonical table map and rows events. If there is a query event, it comes first: that of a DDL
+    /// statement, or of the statement that created the rows' table. Events that marks
+    /// [carry](crate::stamp::carried) come last.
     pub raw: Bytes,
 }
 
-/// What is archived at the head of a frame.
+/// The part of a frame that is serialized with rkyv.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq)]
 pub struct TransactionHeader {
-    /// `row` is 0, but in the second and later parts of a large transaction, where it is the number
-    /// of the last row before the part: parts rise too.
+    /// `row` is 0, except in the second and later parts of a large transaction. There it is the number of the
+    /// last row before the part, so that the SCNs of parts increase too.
     pub scn: Scn,
-    /// The server that wrote the binlog; rides along with the SCN.
+    /// The id of the server that wrote the binlog.
     pub server_id: u32,
     pub gtid: Option<Gtid>,
-    /// From the binlog; the start of the statement on MariaDB, in whole seconds.
+    /// The commit time in the binlog. On MariaDB it is the start of the statement, in whole seconds.
     pub commit_time: Micros,
     /// Catalog id of the format description event that `raw` was written under.
     pub format: CatalogId,
@@ -53,15 +55,15 @@ pub struct TransactionHeader {
 pub enum Body {
     /// Row changes.
     Rows(Rows),
-    /// A statement that is not row changes.
+    /// A DDL statement, or another statement without row events.
     Ddl(Ddl),
     /// The instance's own heartbeat, written by its node at this time of that node's clock.
     Heartbeat { written: Micros },
 }
 
-/// Most transactions change one table, which then lies with the rest and needs no memory of its own.
+/// Most transactions change one table, which is stored inline without an allocation.
 pub type TableUses = SmallVec<[TableUse; 1]>;
-/// Likewise of one row.
+/// A single row is likewise stored inline.
 pub type RowStamps = SmallVec<[RowStamp; 1]>;
 
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq, Default)]
@@ -70,17 +72,19 @@ pub struct Rows {
     /// In binlog order.
     #[rkyv(with = packed::PackedRows)]
     pub rows: RowStamps,
-    /// Unique-key values that rows took or gave up; sorted by row.
+    /// The unique-key values that the rows acquired or released, sorted by row.
     pub unique: ThinVec<UniqueStamp>,
-    /// What foreign keys tie the rows to; sorted by row.
+    /// The parent keys to which the rows refer by foreign keys, sorted by row.
     pub parents: ThinVec<ParentStamp>,
-    /// Keys that got a version without a row event: named in the mark, but equal or absent at this
-    /// instance. They belong to the ledger's history. So do those of rows that Weft wrote on its own account, which are told
-    /// from an application's by that; only these matter to other sites.
+    /// Keys that got a version without a row event, because a mark named them but the row was already equal
+    /// or absent at this instance. They are needed to rebuild the ledger. The list also has the keys of rows
+    /// that Weft wrote on its own, which distinguishes those from an application's writes. Only the latter
+    /// keys matter to other sites.
     pub silent: ThinVec<SilentKey>,
-    /// None: the transaction is whole.
+    /// `None` if the transaction is not split into parts.
     pub part: Option<Part>,
-    /// Sorted by row. A [frame](crate::buffer::frame) has them outside its archive, and only if there are any.
+    /// Sorted by row. A [frame](crate::buffer::frame) stores the notes outside its rkyv archive, and only if
+    /// there are any.
     #[rkyv(with = rkyv::with::Skip)]
     pub notes: ThinVec<NoteStamp>,
 }
@@ -110,7 +114,7 @@ pub struct TableUse {
     pub table_map: Span,
 }
 
-/// A stretch of `raw`, in bytes.
+/// A range of bytes in `raw`.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Span {
     pub at: u32,
@@ -131,25 +135,25 @@ pub enum RowKind {
     Insert,
     Update,
     Delete,
-    /// A row that lost a unique key to a newer one and is to be deleted everywhere, here too.
+    /// The row lost a unique value to a newer row, and must be deleted at all sites, including its origin.
     Evict,
 }
 
-/// One row change. Stamped once by the replicator.
+/// The key, version and image offsets of one row change. Capture sets them once.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RowStamp {
-    /// Number of the row in the whole source transaction, counted from 1; stays the same when a
-    /// filter takes other rows out.
+    /// The number of the row in the whole source transaction, counted from 1. It stays the same when a filter
+    /// removes other rows.
     pub row: u32,
     /// Index into [`Rows::tables`].
     pub table: u16,
     pub kind: RowKind,
     /// Key of the row after the change; for deletes and evictions, before it.
     pub key: KeyHash,
-    /// Where an update moved the row from. Apart, as that is rare and rows are many.
+    /// Set if an update changed the primary key. It is boxed, because that is rare and rows are many.
     pub moved: Option<Box<Moved>>,
     pub version: Version,
-    /// The version of `key` that this change overwrote; None: none was known.
+    /// The version of `key` that this change overwrote, if one was known.
     pub base: Option<Version>,
     /// Row image before (update, delete, evict) in `raw`; empty for inserts.
     pub before: Span,
@@ -157,29 +161,30 @@ pub struct RowStamp {
     pub after: Span,
 }
 
-/// Where an update moved a row from.
+/// The old key of an update that changed the primary key.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Moved {
     /// The row's key before the change.
     pub key: KeyHash,
-    /// The version of that key that the change overwrote; None: none was known.
+    /// The version of the old key that the change overwrote, if one was known.
     pub base: Option<Version>,
 }
 
-/// A unique-key value that a row took or gave up.
+/// A unique-key value that a row holds before or after a change.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UniqueStamp {
     /// Index into [`Rows::rows`].
     pub row: u32,
-    /// Hash over the table, the key's name and its values. Values with a NULL have none.
+    /// A hash of the table, the key's name and its values. A value that contains NULL gets no stamp.
     pub hash: KeyHash,
-    /// The row has the value after the change (else only before).
+    /// Whether the row has the value after the change. Otherwise it had the value only before.
     pub after: bool,
-    /// The value is on one side of the change only: the row takes or gives it up.
+    /// Whether the row acquires or releases the value in this change.
     pub changed: bool,
 }
 
-/// A key of a parent: a child of it stays in order with the changes that make the parent come or go.
+/// The key of a parent row. A change of a child stays in order with the changes that create or remove its
+/// parent.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ParentStamp {
     /// Index into [`Rows::rows`].
@@ -191,21 +196,21 @@ pub struct ParentStamp {
 
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ParentSide {
-    /// The row begins or ceases to refer to the parent.
+    /// The row starts or stops referring to the parent.
     Child,
-    /// The row is the parent, takes or gives up this key, and has other hashes: a transform renamed its
-    /// table.
+    /// The row is the parent, and acquires or releases this key. Its own hashes differ, because a transform
+    /// renamed its table.
     Parent,
 }
 
-/// A statement that is not row changes.
+/// A DDL statement, or another statement without row events.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq)]
 pub struct Ddl {
     pub kind: DdlKind,
     /// Default schema of the session.
     pub schema: String,
     pub statement: String,
-    /// The tables it names, as far as they were recognised.
+    /// The tables that the statement names, as far as they were recognised.
     pub tables: Vec<TableName>,
 }
 
@@ -217,8 +222,8 @@ pub enum DdlKind {
     Other,
 }
 
-/// Whether a statement names a table that is chosen, or a schema that could have one; or it takes rows away and may be
-/// about any table.
+/// Whether the statement names a selected table, or a schema that could contain one. A destructive statement
+/// whose tables are unknown also counts.
 pub fn names_chosen_table(ddl: &Ddl, tables: &TableFilter) -> bool {
     let is_about_any = ddl.kind == DdlKind::Destructive && ddl.tables.is_empty();
     is_about_any || ddl.tables.iter().any(|name| may_be_chosen(tables, name))
@@ -233,7 +238,8 @@ impl Transaction {
         }
     }
 
-    /// The SCN up to which this frame completes the history: None inside a large transaction.
+    /// The SCN up to which the history is complete after this frame, or `None` if more parts of the
+    /// transaction follow.
     pub fn completes(&self) -> Option<Scn> {
         match self.rows().and_then(|rows| rows.part) {
             Some(part) if !part.last => None,
@@ -252,18 +258,19 @@ impl Rows {
         self.notes.binary_search_by_key(&row.row, |stamp| stamp.row).ok().map(|at| self.notes[at].note)
     }
 
-    /// Whether the row stands for something that an application did. Corrections and requests do not.
+    /// Whether an application made the change. That is false for corrections and requests.
     pub fn is_of_application(&self, row: &RowStamp) -> bool {
         matches!(self.note(row), None | Some(RowNote::Checked | RowNote::Rekeyed { .. }))
     }
 
-    /// Tells whether a row stands among the silent keys too.
+    /// Returns a function that tests whether a row is also among the silent keys.
     pub fn also_silent(&self) -> impl Fn(&RowStamp) -> bool {
         let silent = LazyCell::new(|| self.silent.iter().collect::<HashSet<&SilentKey>>());
         move |row| silent.contains(&row.as_silent())
     }
 
-    /// Tells which change of a row the frame knows its origin to have [answered](crate::sink::answers).
+    /// Returns a function that finds the change for which a row is a [compensating
+    /// write](crate::sink::answers), if the frame records one.
     pub fn answered(&self) -> impl Fn(&RowStamp) -> Option<SilentKey> {
         let silent = self.silent_by_key();
         move |row| {
@@ -273,7 +280,8 @@ impl Rows {
         }
     }
 
-    /// Tells which application's change the instance's own first change of a row is made upon, where its base is an answer.
+    /// Returns a function for rows whose first local change overwrites a compensating write. It finds the
+    /// application change that this write represents.
     pub fn upon(&self) -> impl Fn(KeyHash) -> Option<SilentKey> {
         let silent = self.silent_by_key();
         move |row| if self.silent.is_empty() { None } else { silent(upon_answer(row)) }
@@ -285,7 +293,8 @@ impl Rows {
         move |key| silent.get(&key).copied()
     }
 
-    /// The wanted rows with their unique stamps, tables and own silent keys, renumbered; spans still as they were.
+    /// Returns the wanted rows with their unique stamps, tables and silent keys. Indexes are renumbered, but
+    /// spans are unchanged.
     #[must_use]
     pub fn keeping(&self, wanted: impl Fn(&RowStamp) -> bool) -> Rows {
         let mut kept = Rows { part: self.part, ..Rows::default() };
@@ -328,34 +337,34 @@ impl RowStamp {
         transaction.with_row(self.row)
     }
 
-    /// Its key and version, for [`Rows::silent`].
+    /// The row's key and version, for [`Rows::silent`].
     pub const fn as_silent(&self) -> SilentKey {
         SilentKey { key: self.key, version: self.version }
     }
 
-    /// The keys that the change touches: its own and, where it moved, the old one.
+    /// The row's key, followed by its old key if the primary key changed.
     pub fn keys(&self) -> impl Iterator<Item = KeyHash> {
         std::iter::once(self.key).chain(self.old_key())
     }
 
-    /// Whether the row is kept for feeds alone: no channel has its table, or a copy brought it. It has neither key nor
-    /// version, so that no ledger knows of it, and goes to no other site.
+    /// Whether the row is captured only for feeds, because no channel has its table or because a copy wrote
+    /// it. Such a row has neither a key nor a version. It enters no ledger, and is sent to no other site.
     pub fn is_for_feeds_only(&self) -> bool {
         self.key == KeyHash::NONE && self.version.is_copied()
     }
 
-    /// Whether the change overwrites one of its own transaction.
+    /// Whether the change overwrites an earlier change of the same transaction.
     pub fn goes_on(&self) -> bool {
         let bases = [self.base, self.moved.as_ref().and_then(|moved| moved.base)];
         bases.contains(&Some(self.version))
     }
 
-    /// Whether a key begins or ceases to have a row, and unique values another one that has them.
+    /// Whether the change creates or removes the row of a key. Its unique values then change their owner.
     pub fn comes_or_goes(&self) -> bool {
         self.kind != RowKind::Update || self.moved.is_some()
     }
 
-    /// Key before the change, where an update moved the row.
+    /// The key before the change, if an update changed the primary key.
     pub fn old_key(&self) -> Option<KeyHash> {
         self.moved.as_ref().map(|moved| moved.key)
     }

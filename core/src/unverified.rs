@@ -1,7 +1,9 @@
-//! Why Weft cannot vouch for some tables until it has compared them.
+//! The reasons for which a table can be *unverified*, which means that it may differ between the sites until
+//! Weft has compared it.
 //!
-//! Whoever notices such an event stores a [`Doubt`] in the instance before the doubtful change commits. The node that
-//! serves the instance shows the tables as unverified, compares them, and clears the mark of each one that is equal.
+//! The code that notices such an event stores a [`Doubt`] in the instance before the doubtful change commits.
+//! The node that serves the instance shows the tables as unverified, compares them, and clears the entry of
+//! each one that is equal.
 
 use serde::{Deserialize, Serialize};
 

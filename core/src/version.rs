@@ -1,4 +1,5 @@
-//! Versions: the total order that decides conflicts.
+//! Row versions. Every row change has a version, which consists of its time and the instance where it was
+//! made. Versions are totally ordered, and the greater one wins a conflict.
 
 use rkyv::{Archive, Deserialize, Serialize};
 
@@ -27,9 +28,9 @@ use crate::time::Micros;
 )]
 #[rkyv(derive(Debug))]
 pub struct Version {
-    /// Time at the origin, raised where needed so that the versions of a key rise.
+    /// The time at the origin, raised where needed so that the versions of a key only increase.
     pub time: Micros,
-    /// Where an application committed the change first.
+    /// The instance at which an application first committed the change.
     pub origin: InstanceId,
     /// The row was evicted.
     pub removed: bool,
@@ -41,8 +42,8 @@ impl Version {
         Version { time, origin, removed: false }
     }
 
-    /// What a mark names a [copied](crate::copy) row with. It stands for no version: the row comes into no ledger and no
-    /// event buffer.
+    /// The placeholder version that a mark gives to a [copied](crate::copy) row. Such a row enters neither
+    /// the ledger nor the event buffer.
     pub const fn copied(source: InstanceId) -> Version {
         Version::new(Micros::ZERO, source)
     }
@@ -51,7 +52,8 @@ impl Version {
         self == Version::copied(self.origin)
     }
 
-    /// The least version of `origin` above this one. If that is another instance, it is below the next change of this one's.
+    /// The smallest version of `origin` that is greater than this one. If `origin` is another instance, the
+    /// result is smaller than the next change at this version's own origin.
     pub fn least_above(self, origin: InstanceId) -> Version {
         Version::new(self.time.plus((origin <= self.origin).into()), origin)
     }

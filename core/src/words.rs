@@ -1,4 +1,4 @@
-//! Phrases that several messages share.
+//! Formats counts, durations and other phrases that several messages for users share.
 
 use std::fmt::Display;
 

@@ -1,10 +1,11 @@
-//! Values of MariaDB's [`ADDRESSES`](crate::catalog::ADDRESSES).
+//! Formats values of MariaDB's UUID, INET4 and INET6 types ([`ADDRESSES`](crate::catalog::ADDRESSES)) as
+//! text. Row images hold them as bytes.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use crate::gtid::Uuid;
 
-/// The text of an image's bytes in a column of this type; None: it is another type, or they are too many.
+/// The text form of a value of this type. Returns `None` for any other type, or if there are too many bytes.
 pub fn text(type_name: &str, bytes: &[u8]) -> Option<String> {
     match type_name {
         "uuid" => Some(Uuid(filled(bytes)?).to_string()),
@@ -14,7 +15,7 @@ pub fn text(type_name: &str, bytes: &[u8]) -> Option<String> {
     }
 }
 
-/// With the zero bytes that the binlog leaves off its end.
+/// Restores the trailing zero bytes that the binlog omits.
 fn filled<const N: usize>(bytes: &[u8]) -> Option<[u8; N]> {
     (bytes.len() <= N).then(|| std::array::from_fn(|at| bytes.get(at).copied().unwrap_or(0)))
 }

@@ -1,4 +1,5 @@
-//! What the [`assembler`](super::assembler) makes of a stream, and why it stops.
+//! The output of the [`assembler`](super::assembler): transactions, statements and position updates, and the
+//! errors that stop it.
 
 use bytes::Bytes;
 
@@ -15,30 +16,31 @@ use crate::gtid::Gtid;
 use crate::time::Micros;
 use crate::transaction::Ddl;
 
-/// What came out of the stream.
+/// One item of the assembler's output.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Assembled {
     /// The dump was read up to here, and no transaction is open.
     Moved {
         log_index: u32,
         log_pos: u64,
-        /// Server time of the event; None if the dump made it up.
+        /// The server time of the event, or `None` for an artificial event.
         time: Option<Micros>,
     },
     /// The dump is now in this file.
     FileName(String),
-    /// A format description event unlike the last, canonical: what follows is written under it.
+    /// A canonical format description event that differs from the previous one. It applies to the events that
+    /// follow.
     Format(Bytes),
-    /// Part of a transaction that is too large to be held.
+    /// A part of a transaction that is too large to keep in memory.
     Chunk(TxChunk),
-    /// The chunks of the open transaction are void: it was rolled back, or its end was never
+    /// The chunks of the open transaction must be discarded, because it was rolled back or its end was never
     /// written.
     Abandoned {
         gtid: Option<Gtid>,
     },
     Transaction(RawTransaction),
-    /// An XA transaction was prepared: its rows, which count for nothing before it is decided. The chunks
-    /// that went before are its own.
+    /// The rows of a prepared XA transaction, which take effect only if it is committed. The preceding chunks
+    /// belong to it.
     Prepared {
         xid: Xid,
         transaction: RawTransaction,
@@ -62,7 +64,7 @@ pub struct TxChunk {
     pub events: Bytes,
 }
 
-/// A whole transaction, or what is left of it behind its chunks.
+/// A whole transaction, or the rest of it after its chunks.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RawTransaction {
     pub log_index: u32,
@@ -70,21 +72,22 @@ pub struct RawTransaction {
     pub log_pos: u64,
     pub gtid: Option<Gtid>,
     pub server_id: u32,
-    /// MySQL's commit in microseconds; else of the event that begins the transaction, in seconds.
+    /// On MySQL, the commit time in microseconds. Otherwise, the time of the transaction's first event, in
+    /// seconds.
     pub commit_time: Micros,
-    /// What its versions are made from, as it is the same in every server's binlog. A replica of MariaDB does not keep the time
-    /// of a COMMIT, so there it is that of the last statement with rows.
+    /// The time from which versions are made, which is the same in every server's binlog. A MariaDB replica
+    /// does not keep the time of a COMMIT, so on MariaDB this is the time of the last statement with rows.
     pub write_time: Micros,
-    /// Canonical table map and rows events, in order, behind the query event that made their table if one did; empty if
-    /// nothing was changed.
+    /// Canonical table map and rows events, in order. If the transaction created their table, that query
+    /// event comes first. It is empty if nothing was changed.
     pub events: Bytes,
-    /// How many chunks went before.
+    /// The number of chunks that preceded these events.
     pub chunks: u32,
-    /// What does not count of them.
+    /// The parts of those chunks that were rolled back.
     pub rolled_back: RolledBack,
     /// DDL inside of the transaction (CREATE TABLE … SELECT).
     pub statements: Vec<Ddl>,
-    /// Changes that are not among `events` though they are the transaction's.
+    /// Changes of the transaction that have no complete row events.
     pub missing: MissingRows,
     pub ends: Ending,
 }
@@ -97,9 +100,9 @@ pub enum Ending {
     Commit,
     /// Rolled back: there are no rows, but the GTID is used up.
     Rollback,
-    /// By XA PREPARE: what becomes of it is said later.
+    /// By XA PREPARE. The commit or rollback comes later.
     Prepare,
-    /// A statement that stood alone and changes nothing that is replicated.
+    /// A single statement outside a transaction, which changes nothing that is replicated.
     Statement,
 }
 
@@ -117,7 +120,7 @@ pub struct RawDdl {
     pub event: Bytes,
 }
 
-/// Why the stream stops. Reading the same bytes again gives the same.
+/// Why the assembler stops. Reading the same bytes again gives the same error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AssembleError {
     #[error(transparent)]

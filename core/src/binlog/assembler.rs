@@ -1,8 +1,8 @@
-//! From a stream of events to transactions: a state machine without clock or socket.
+//! Groups a stream of binlog events into transactions. It is a state machine that does no I/O.
 //!
-//! It keeps the position of the dump in 64 bits, hands out each transaction once its end was seen,
-//! and a large one in chunks, so that at most `spill_bytes` and one event are held. Whatever it
-//! does not understand stops the stream: a row that is not seen is a row lost.
+//! It tracks the binlog position in 64 bits, and emits each transaction once its end has been read. A large
+//! transaction is emitted in chunks, so that at most `spill_bytes` and one event are held. Any event that it
+//! does not understand is an error, because skipping it could lose rows.
 
 mod statements;
 mod xa;
@@ -32,7 +32,7 @@ use crate::transaction::DdlKind;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AssemblerConfig {
-    /// Bytes of events above which an open transaction is handed out in chunks.
+    /// An open transaction with more bytes of events than this is emitted in chunks.
     pub spill_bytes: usize,
 }
 
@@ -45,7 +45,7 @@ pub struct Assembler {
     log_index: u32,
     log_pos: u64,
     open: Option<Open>,
-    /// For the events of the next transaction.
+    /// A buffer that is reused for the events of the next transaction.
     memory: BytesMut,
     /// The rest of a compressed transaction.
     payload: Option<Payload>,
@@ -65,7 +65,8 @@ impl Assembler {
         }
     }
 
-    /// Says where the dump begins, and forgets a transaction that was open: its chunks are void.
+    /// Sets the position at which the dump begins. An open transaction is forgotten, and its chunks must be
+    /// discarded.
     pub fn place(&mut self, log_index: u32, log_pos: u64) {
         self.open = None;
         self.payload = None;
@@ -78,7 +79,7 @@ impl Assembler {
         (self.log_index, self.log_pos)
     }
 
-    /// What the last format description event said.
+    /// The last format description event.
     pub fn format(&self) -> Option<&Format> {
         self.format.as_ref()
     }
@@ -88,12 +89,12 @@ impl Assembler {
         self.open.as_ref().map_or(0, Open::held_bytes)
     }
 
-    /// Takes the next event: header and body without checksum, as
-    /// [`Checksums::strip`](super::format::Checksums::strip) gives it. A compressed transaction must
-    /// be [unpacked](Assembler::unpack) before the event behind it.
+    /// Accepts the next event, without its checksum, as [`Checksums::strip`](super::format::Checksums::strip)
+    /// returns it. A compressed transaction must be [unpacked](Assembler::unpack) before the next event is
+    /// pushed.
     ///
     /// # Errors
-    /// See [`AssembleError`]; the assembler must be placed anew before it is used again.
+    /// See [`AssembleError`]. The assembler's position must be set again before it is reused.
     pub fn push(&mut self, event: &[u8], out: &mut Vec<Assembled>) -> Result<(), AssembleError> {
         if self.payload.is_some() {
             return Err(AssembleError::NotEnded);
@@ -103,9 +104,9 @@ impl Assembler {
         self.take(event, header, out)
     }
 
-    /// Goes on with a compressed transaction until something comes out of it; false: there is no more,
-    /// and the next event may be pushed. What is unpacked may be many times as large as what came:
-    /// so it comes out bit by bit.
+    /// Continues to decompress a compressed transaction until it produces output. Returns false once nothing
+    /// is left, and the next event may be pushed. The work is done in steps, because the decompressed data
+    /// can be many times larger.
     ///
     /// # Errors
     /// As [`Assembler::push`].
@@ -141,7 +142,7 @@ impl Assembler {
             Heartbeat | HeartbeatV2 => self.heartbeat(event, header, out)?,
             Gtid => self.gtid(event, header)?,
             MysqlGtid | MysqlAnonymousGtid | MysqlTaggedGtid => self.mysql_gtid(event, header)?,
-            // LOAD DATA as a statement: the file's bytes came before it.
+            // This is LOAD DATA, logged as a statement. The contents of the file preceded it.
             Query | QueryCompressed | ExecuteLoadQuery => self.query(event, header, out)?,
             Xid => self.close(header, Ending::Xid, out)?,
             TableMap => self.table_map(event, header, out)?,
@@ -176,7 +177,7 @@ impl Assembler {
                 return Err(AssembleError::Unsupported { kind: header.kind });
             }
             Unknown(code) if !header.is_ignorable() => return Err(AssembleError::UnknownEvent { code }),
-            // They say nothing about rows.
+            // These events do not affect rows.
             Unknown(_) | Stop | IntVar | Slave | BeginLoadQuery | AppendBlock | DeleteFile | Rand
             | UserVar | IgnorableLog | RowsQuery | PreviousGtids | TransactionContext | ViewChange
             | AnnotateRows | BinlogCheckpoint | GtidList | StartEncryption => self.passed(header, out),
@@ -184,7 +185,8 @@ impl Assembler {
         Ok(())
     }
 
-    /// Moves the position past the event. Headers have 32 bits of it, or none at all.
+    /// Moves the position past the event. A header has only the low 32 bits of the position, or no position
+    /// at all.
     fn advance(&mut self, header: EventHeader, bytes: usize) -> Result<(), Malformed> {
         let heartbeat = matches!(header.kind, EventType::Heartbeat | EventType::HeartbeatV2);
         if header.is_artificial() || heartbeat {
@@ -196,8 +198,8 @@ impl Assembler {
             if wrapped >= self.log_pos {
                 self.log_pos = wrapped;
             } else if self.open.is_some() {
-                // Files are rotated between transactions: only inside of one is 4 GiB passed. Anything
-                // else that looks back was repeated by the dump.
+                // Files are rotated between transactions, so 4 GiB can be passed only inside one. Any other
+                // lower position belongs to an event that the dump repeated.
                 self.log_pos = wrapped + (1 << 32);
             }
         } else if self.open.is_some() {
@@ -218,7 +220,7 @@ impl Assembler {
         Assembled::Moved { log_index: self.log_index, log_pos: self.log_pos, time }
     }
 
-    /// A server that died left a transaction without end in its file, and rolled it back.
+    /// Discards a transaction that has no end in its file. The server crashed, and rolled it back.
     fn abandon(&mut self, out: &mut Vec<Assembled>) {
         if let Some(open) = self.open.take()
             && open.chunks > 0
@@ -269,7 +271,7 @@ impl Assembler {
         out: &mut Vec<Assembled>,
     ) -> Result<(), AssembleError> {
         let heartbeat = Heartbeat::parse(event)?;
-        // One of another file, or one that looks back, tells nothing about where we are.
+        // A heartbeat for another file or an earlier position is ignored.
         if self.open.is_none() && heartbeat.file == self.file && heartbeat.position >= self.log_pos {
             self.log_pos = checked_position(heartbeat.position)?;
             out.push(self.moved(header));
@@ -288,7 +290,7 @@ impl Assembler {
         self.begin(open)
     }
 
-    /// A BEGIN follows where it is not a statement that stands alone.
+    /// A BEGIN follows this event, unless it starts a single statement.
     fn mysql_gtid(&mut self, event: &[u8], header: EventHeader) -> Result<(), AssembleError> {
         let MySqlGtidEvent { gtid, commit_time } = MySqlGtidEvent::parse(event)?;
         let open = Open::at(header);
@@ -337,7 +339,8 @@ impl Assembler {
         Ok(())
     }
 
-    /// The event with nothing packed or partial in it, and whether it is the last of its statement.
+    /// Returns the event decompressed and with partial JSON updates expanded, and whether it is the last of
+    /// its statement.
     fn whole_rows<'a>(
         &self,
         event: &'a [u8],
@@ -352,7 +355,8 @@ impl Assembler {
         Ok((event, ends_statement))
     }
 
-    /// The server leaves some columns out, or the session does, as its binlog_row_image is not FULL.
+    /// Handles a rows event that lacks columns. Either the server omits them, or the session's
+    /// `binlog_row_image` is not FULL.
     fn rows_without_columns(
         &mut self,
         event: &[u8],
@@ -365,7 +369,8 @@ impl Assembler {
         let maps = open.maps_of_statement().filter_map(|map| Some((map, TableMap::parse(map, format).ok()?)));
         let found = { maps }.find(|(_, map)| map.table_id == table_id);
         let (bytes, map) = found.ok_or(AssembleError::NoTableMap { table_id })?;
-        // Weft's sessions have what the server gives to all. Of its rows only marks that are written cannot be done without.
+        // Weft's sessions use the server's global setting. Of Weft's own rows, only inserted and updated
+        // marks must be complete.
         if map.name().schema == WEFT_SCHEMA {
             if map.name().table == "mark" && !deletes(kind) {
                 return Err(AssembleError::PartialMark);
@@ -373,7 +378,7 @@ impl Assembler {
             open.rows_passed(ends_statement);
             return Ok(());
         }
-        // Differences of documents could not be told from columns that are not there.
+        // Partial JSON updates cannot be expanded when columns are missing.
         if kind == EventType::PartialUpdateRows {
             let name = map.name();
             open.missing.add_partial(name);
@@ -388,7 +393,7 @@ impl Assembler {
         Ok(())
     }
 
-    /// A partial update with whole rows.
+    /// Expands a partial JSON update into whole rows.
     fn complete(&self, event: &[u8], format: &Format) -> Result<Vec<u8>, AssembleError> {
         let table_id = StatementPart::of(event)?.table_id;
         for map in self.open.iter().flat_map(Open::maps_of_statement) {
@@ -411,7 +416,7 @@ impl Assembler {
         Ok(())
     }
 
-    /// Takes the open transaction, or what is left of it behind its chunks.
+    /// Takes the open transaction, or the rest of it after its chunks.
     fn ended(
         &mut self,
         header: EventHeader,
@@ -441,7 +446,8 @@ impl Assembler {
             ends,
         };
         if rolled_back {
-            // No rollback brings a table back: MariaDB logs so what a `CREATE OR REPLACE … SELECT` dropped before it failed.
+            // A rollback does not restore a table. MariaDB logs in this way the table that a failed `CREATE
+            // OR REPLACE … SELECT` dropped.
             open.statements.retain(|ddl| ddl.kind == DdlKind::Destructive);
             open.statements.iter().for_each(|ddl| transaction.missing.add_statement(ddl));
             transaction.statements = open.statements;
@@ -476,7 +482,7 @@ fn belongs_in_payload(kind: EventType) -> bool {
     )
 }
 
-/// Positions that an SCN can hold.
+/// Refuses a position that does not fit into an SCN.
 fn checked_position(log_pos: u64) -> Result<u64, Malformed> {
     if log_pos <= Scn::LOG_POS_MAX {
         return Ok(log_pos);

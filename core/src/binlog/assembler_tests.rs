@@ -1,3 +1,6 @@
+//! Tests that the assembler groups events into transactions and chunks, tracks the position, and refuses
+//! invalid streams.
+
 use proptest::prelude::*;
 
 use super::super::event::{FLAG_ARTIFICIAL, set_event_size};

@@ -1,4 +1,5 @@
-//! Where a channel is told to begin, and the place in a server's binlog that this is.
+//! The `start` setting of a channel, which is a GTID position or a file and offset, and the binlog position
+//! that it resolves to.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,10 +11,10 @@ use crate::scn::Scn;
 /// Position of a binlog file's first event.
 pub const FIRST_EVENT: u64 = 4;
 
-/// Where a channel is told to begin: behind everything up to there.
+/// Where a channel starts. Everything up to this position is skipped.
 ///
-/// As text, `gtid:` and a GTID position, or `file:`, the name of a binlog file, a colon and the position
-/// in bytes.
+/// Its text form is `gtid:` and a GTID position, or `file:`, the name of a binlog file, a colon and the
+/// position in bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StartAt {
     Gtids(GtidPosition),
@@ -25,7 +26,7 @@ pub enum StartAt {
     },
 }
 
-/// The text is no place to begin at; why.
+/// The text is not a valid start position.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("'{text}' is not a valid binlog position: {cause}")]
 pub struct NotAStart {
@@ -77,17 +78,17 @@ fn file_start(text: &str) -> Result<StartAt, String> {
     Ok(StartAt::File { file: file.to_owned(), position })
 }
 
-/// A place between two transactions of a server's binlog.
+/// A position between two transactions in a server's binlog.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BinlogPlace {
     pub file: String,
     pub position: u64,
-    /// Everything before it.
+    /// The GTIDs of all transactions before the position.
     pub gtids: GtidPosition,
 }
 
 impl BinlogPlace {
-    /// Number of the file and position: the order of places in the files of one server.
+    /// The file number and offset, by which positions in one server's binlog are ordered.
     pub fn order(&self) -> (u32, u64) {
         (split_log_name(&self.file).map_or(0, |(_, index)| index), self.position)
     }

@@ -1,4 +1,5 @@
-//! What the bytes of a column stand for.
+//! Classifies the columns whose values are byte strings in a row image: text, binary, JSON, geometry, vector
+//! or address. Code that outputs such values needs to know how to interpret the bytes.
 
 use super::image::{self, real_type, string_max_bytes};
 use crate::catalog::Column;
@@ -7,14 +8,14 @@ use crate::catalog::sql_type::SqlType;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BytesForm {
     Text(u16),
-    /// With the zero bytes that BINARY(n) is filled up with, to so many.
+    /// A binary string. For BINARY(n), it is padded with zero bytes to this length.
     Binary(usize),
     Document,
     Geometry,
-    /// Has its coordinates too.
+    /// A POINT, whose coordinates are output too.
     Point,
     Vector,
-    /// With the name of its type.
+    /// A UUID, INET4 or INET6, with the name of its type.
     Address(&'static str),
 }
 

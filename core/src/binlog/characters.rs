@@ -1,4 +1,6 @@
-//! The characters of a column's value, exactly as its server converts them to Unicode, or not at all.
+//! Converts a column's text to Unicode exactly as the server would, or reports that the exact result is not
+//! known. A few server character sets differ from the standard encodings of the same name, and those
+//! differences are listed here.
 
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
@@ -6,13 +8,13 @@ use std::ops::RangeInclusive;
 use super::text::{UNREADABLE, decode, knows};
 use crate::charset;
 
-/// Where a server's character set is not the encoding of the same name.
+/// How a server's character set differs from the standard encoding of the same name.
 struct Deviation {
     set: &'static str,
-    /// What the server takes these codes for.
+    /// The codes that the server converts differently, to the corresponding `characters`.
     codes: &'static [u32],
     characters: &'static str,
-    /// Control characters and those for private use, mostly.
+    /// Codes whose conversion is not known. They are mostly control and private-use characters.
     unsure: &'static [RangeInclusive<u32>],
 }
 
@@ -67,13 +69,13 @@ const DEVIATIONS: &[Deviation] = &[
     ),
 ];
 
-/// None: they cannot be told for sure.
+/// Returns `None` if the exact characters are not known.
 pub(crate) fn of_value(collation: u16, bytes: &[u8]) -> Option<Cow<'_, str>> {
     let set = charset::of_collation(collation)?;
     match set {
         "utf8mb3" | "utf8mb4" => std::str::from_utf8(bytes).ok().map(Cow::Borrowed),
         "ucs2" | "utf16" | "utf16le" | "utf32" => charset::text(collation, bytes).map(Cow::Owned),
-        // It has letters in the place of these.
+        // In swe7, these ASCII codes are letters.
         "swe7" if bytes.iter().any(|byte| b"@[\\]^`{|}~\x7f".contains(byte)) => None,
         _ if bytes.is_ascii() => std::str::from_utf8(bytes).ok().map(Cow::Borrowed),
         _ if !knows(set) => None,
@@ -104,7 +106,7 @@ pub(crate) fn approximate(collation: u16, bytes: &[u8]) -> Cow<'_, str> {
 
 fn by_encoding<'a>(set: &str, collation: u16, bytes: &'a [u8]) -> Option<Cow<'a, str>> {
     let text = decode(Some(collation), bytes);
-    // Encodings fill their gaps with control characters, and tables with question marks.
+    // Unassigned codes are control characters in the encodings, and question marks in Weft's own tables.
     let is_filler = |c: char| c == UNREADABLE || set != "latin1" && ('\u{80}'..'\u{a0}').contains(&c);
     let marks = bytes.iter().filter(|byte| **byte == b'?').count();
     (!text.contains(is_filler) && text.matches('?').count() == marks).then_some(text)
@@ -125,7 +127,7 @@ impl Deviation {
         Some(text)
     }
 
-    /// Of the first character, in bytes.
+    /// The length of the first character, in bytes.
     fn width(&self, bytes: &[u8]) -> usize {
         match (self.set, bytes) {
             (_, [..0x80, ..]) | ("sjis", [0xa1..=0xdf, ..]) => 1,

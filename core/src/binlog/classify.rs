@@ -1,8 +1,8 @@
-//! What a statement in the binlog means for replication: the end of a transaction, a change of rows
-//! that came as text, or a DDL, and whether that takes rows away.
+//! Classifies the statement in a query event: transaction control, a write that was logged as a statement, or
+//! DDL. It also finds the tables that the statement names, and whether it can delete rows.
 //!
-//! Names and keywords are recognised, not parsed in full: whatever is not recognised is recorded as
-//! an ordinary DDL and stops nothing.
+//! Only keywords and names are recognised, and nothing is parsed in full. An unrecognised statement is
+//! recorded as ordinary DDL, and stops nothing.
 
 use super::query::Query;
 use super::sql::{SqlToken, SqlTokens};
@@ -23,20 +23,20 @@ pub enum Statement {
     Savepoint(String),
     RollbackTo(String),
     ReleaseSavepoint,
-    /// None: a statement on an XA transaction that is not understood.
+    /// A statement on an XA transaction. It is `None` if the statement is not understood.
     Xa(Option<XaStatement>),
-    /// Rows changed by a statement, as text. Its tables may be some that it only reads; none: they were not
-    /// recognised.
+    /// A write that was logged as a statement. Its tables may include some that it only reads, and are empty
+    /// if they were not recognised.
     DataChange(Ddl),
     Ddl(Ddl),
 }
 
-/// Says what a statement is; `schema` is the session's default schema.
+/// Classifies a statement. `schema` is the session's default schema.
 pub fn classify(schema: &str, statement: &str) -> Statement {
     by_tokens(schema, statement, SqlTokens::new(statement))
 }
 
-/// The same where the settings of its session are known, which say where its texts and comments end.
+/// Like [`classify`], but uses the session's settings, which determine where strings and comments end.
 pub(super) fn classify_logged(query: &Query<'_>) -> Statement {
     by_tokens(&query.schema, &query.statement, SqlTokens::of_session(&query.statement, &query.settings))
 }
@@ -59,7 +59,7 @@ fn by_tokens(schema: &str, statement: &str, mut tokens: SqlTokens<'_>) -> Statem
         "DELETE" => data_change(referenced(&mut tokens, schema, "WHERE")),
         "WITH" => data_change(behind_with(&mut tokens, schema)),
         "LOAD" if !tokens.accept("INDEX") => data_change(loaded(&mut tokens, schema)),
-        // Functions with side effects are logged so: they may change any table.
+        // A call of a function with side effects is logged like this, and may change any table.
         "SELECT" | "CALL" => data_change(Vec::new()),
         "TRUNCATE" => ddl(schema, statement, truncate(&mut tokens, schema)),
         "DROP" => ddl(schema, statement, drop(&mut tokens, schema)),
@@ -85,7 +85,8 @@ fn recorded(schema: &str, statement: &str, kind: DdlKind, mut tables: Vec<TableN
     Ddl { kind, schema: schema.to_owned(), statement: statement.to_owned(), tables }
 }
 
-/// MariaDB runs and logs what stands behind `SET STATEMENT variable = value, … FOR` and `ANALYZE [FORMAT = JSON]`.
+/// Skips `SET STATEMENT variable = value, … FOR` and `ANALYZE [FORMAT = JSON]`. MariaDB runs and logs the
+/// statement that follows them.
 fn skip_prefixes(tokens: &mut SqlTokens<'_>) {
     while tokens.accept("SET") {
         let has_statement = tokens.accept("STATEMENT");
@@ -119,7 +120,7 @@ fn loaded(tokens: &mut SqlTokens<'_>, schema: &str) -> Vec<TableName> {
     into.then(|| tokens.table(schema)).flatten().into_iter().collect()
 }
 
-/// The tables of UPDATE and DELETE, which may join several, up to the word that ends them.
+/// The tables of an UPDATE or DELETE, which may join several, up to the keyword `end`.
 pub(super) fn referenced(tokens: &mut SqlTokens<'_>, schema: &str, end: &str) -> Vec<TableName> {
     const BEFORE_A_TABLE: [&str; 6] = ["LOW_PRIORITY", "QUICK", "IGNORE", "FROM", "JOIN", "STRAIGHT_JOIN"];
     let mut tables = Vec::new();
@@ -149,7 +150,7 @@ pub(super) fn referenced(tokens: &mut SqlTokens<'_>, schema: &str, end: &str) ->
     tables
 }
 
-/// The tables of the statement behind `WITH name AS (…), …`.
+/// The tables of the statement that follows `WITH name AS (…), …`.
 fn behind_with(tokens: &mut SqlTokens<'_>, schema: &str) -> Vec<TableName> {
     loop {
         if tokens.accept_mark('(') {
@@ -242,17 +243,18 @@ fn create(tokens: &mut SqlTokens<'_>, schema: &str) -> Recognised {
     }
     if_exists(tokens);
     let table = tokens.table(schema)?;
-    // Its rows are in the binlog where it is logged as a table that is empty.
+    // If the text has a query, the new table's rows are not in the binlog. With row events, the statement is
+    // logged without it.
     let kind = if replaces || selects(tokens) { DdlKind::Destructive } else { DdlKind::Other };
     Some((kind, vec![table]))
 }
 
-/// The table behind `CREATE INDEX` or `DROP INDEX`.
+/// The table of a `CREATE INDEX` or `DROP INDEX`.
 fn indexed(tokens: &mut SqlTokens<'_>, schema: &str) -> Recognised {
     Some((DdlKind::Other, vec![table_behind(tokens, "ON", schema)?]))
 }
 
-/// Without a name it is about the session's schema.
+/// Without a name, the statement applies to the session's default schema.
 fn alter_database(tokens: &mut SqlTokens<'_>, schema: &str) -> Recognised {
     const OPTIONS: [&str; 7] =
         ["DEFAULT", "CHARACTER", "CHARSET", "COLLATE", "COMMENT", "ENCRYPTION", "READ"];
@@ -280,7 +282,7 @@ fn alter(tokens: &mut SqlTokens<'_>, schema: &str) -> Recognised {
         return alter_database(tokens, schema);
     }
     tokens.skip_any(&["ONLINE", "OFFLINE"]);
-    // It deletes the rows that do not fit.
+    // `ALTER IGNORE` deletes the rows that violate the new definition.
     let mut kind = if tokens.accept("IGNORE") { DdlKind::Destructive } else { DdlKind::Other };
     tokens.accept("ONLINE");
     if !tokens.accept("TABLE") {
@@ -300,7 +302,7 @@ fn alter(tokens: &mut SqlTokens<'_>, schema: &str) -> Recognised {
                 continue;
             }
             SqlToken::Word(verb) if depth == 0 && clause_starts => {
-                // NOWAIT and WAIT n stand before the first clause.
+                // NOWAIT and WAIT n come before the first clause.
                 if verb.eq_ignore_ascii_case("NOWAIT") {
                     continue;
                 }
@@ -328,7 +330,8 @@ fn needs_no_comma(token: &SqlToken) -> bool {
     ["EXCHANGE", "TRUNCATE", "CONVERT", "ENGINE"].iter().any(|verb| token.is(verb))
 }
 
-/// The other table of a clause that takes rows or the name away; the outer None: it does not.
+/// Returns `Some` if the clause deletes rows or renames the table, with the other table that it names, if
+/// any.
 fn destructive_clause(verb: &str, tokens: &mut SqlTokens<'_>, schema: &str) -> Option<Option<TableName>> {
     match verb {
         "RENAME" => {

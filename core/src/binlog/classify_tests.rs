@@ -1,3 +1,5 @@
+//! Tests of how logged statements are classified, and which tables are found in them.
+
 use proptest::prelude::*;
 
 use super::*;

@@ -1,7 +1,7 @@
-//! The nodes of a Galera cluster as the servers of one instance.
+//! Treats the nodes of a Galera cluster as the servers of one instance.
 //!
-//! All of them accept writes, and each logs the writes of all. Weft works with one, and treats the others as replicas that
-//! need no promotion.
+//! All of them accept writes, and each logs the writes of all. Weft works with one, and treats the others as
+//! replicas that need no promotion.
 
 use super::primary::{Candidate, LastCaptured};
 use crate::stop::{Reason, StopCode};

@@ -1,8 +1,8 @@
-//! DECIMAL in the server's packed form, as text.
+//! Converts between text and the packed form in which row images store a DECIMAL.
 //!
-//! Digits are packed by nine into four bytes, big-endian, from the decimal point outwards; what is
-//! left over at either end takes as few bytes as it needs. The first bit is set for numbers that are
-//! not negative; negative ones have all bits inverted. Source: MySQL, `strings/decimal.c`,
+//! Each group of nine digits takes four bytes, big-endian, counted outwards from the decimal point. The
+//! digits that are left over at either end take as few bytes as they need. The first bit is set for
+//! non-negative numbers, and negative numbers have all bits inverted. Source: MySQL, `strings/decimal.c`,
 //! `decimal2bin`.
 
 use std::fmt::Write;
@@ -14,7 +14,7 @@ use crate::cursor::Malformed;
 const BYTES_OF_DIGITS: [usize; 10] = [0, 1, 1, 2, 2, 3, 3, 4, 4, 4];
 const PRECISION_MAX: u8 = 65;
 
-/// Length in bytes of a packed DECIMAL(precision, scale); None for what no server makes.
+/// The length in bytes of a packed DECIMAL(precision, scale), or `None` if no server allows that type.
 pub fn packed_len(precision: u8, scale: u8) -> Option<usize> {
     if precision > PRECISION_MAX || scale > precision {
         return None;
@@ -76,7 +76,7 @@ fn group(cursor: &mut Cursor<'_>, digits: &mut String, count: usize) -> Result<(
     Ok(())
 }
 
-/// Appends a number as a server prints it; None: it is none.
+/// Appends the packed form of a number that a server printed. Returns `None` if the text is not a number.
 pub(super) fn pack(image: &mut Vec<u8>, text: &str, precision: usize, scale: usize) -> Option<()> {
     let negative = text.starts_with('-');
     let (whole, part) =

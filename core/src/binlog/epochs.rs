@@ -1,5 +1,8 @@
-//! Where the epochs before an instance's newest began. A reader may be in any of them, and has only what came before its
-//! beginning for certain: a later epoch that began further on says nothing of that.
+//! The stored list of where an instance's earlier epochs began. A new epoch begins when capture moves to
+//! another server, or restarts after a gap.
+//!
+//! A reader may be in any epoch, and is only known to have what came before that epoch's start. The start of
+//! a later epoch says nothing about such a reader, so each start is kept.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,9 +18,10 @@ const KEPT_MIN: usize = 16;
 #[derive(Debug, Clone, PartialEq)]
 pub struct Beginning {
     pub epoch: u32,
-    /// At a place in a file: it is the first, or follows a gap. Epochs that follow a switch begin by GTID.
+    /// Whether the epoch began at a file position, because it is the first or follows a gap. An epoch that
+    /// follows a switch of primaries begins by GTID.
     pub is_anew: bool,
-    /// What was captured before it.
+    /// The GTIDs that were captured before the epoch.
     pub gtids: GtidPosition,
 }
 
@@ -27,12 +31,13 @@ impl fmt::Display for Beginning {
     }
 }
 
-/// The oldest first. As text, a line each: `2 after 0-1-100`, or `2 anew 0-1-100`.
+/// The starts of earlier epochs, oldest first. The text form has one line for each: `2 after 0-1-100`, or `2
+/// anew 0-1-100`.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct EarlierEpochs(Vec<Beginning>);
 
 impl EarlierEpochs {
-    /// With one more.
+    /// Appends an epoch, and drops the oldest ones if the list is too large.
     #[must_use]
     pub fn then(mut self, next: Beginning) -> EarlierEpochs {
         self.0.retain(|one| one.epoch != next.epoch);

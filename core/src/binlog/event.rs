@@ -1,14 +1,14 @@
-//! Event headers and event types.
+//! The common header of all binlog events, and the event type codes of MySQL and MariaDB.
 //!
 //! Every event begins with 19 bytes, little-endian:
 //!
 //! | bytes | field | meaning |
 //! |---|---|---|
-//! | 0..4 | timestamp | seconds since the Unix epoch; 0 in events that the dump made up |
+//! | 0..4 | timestamp | seconds since the Unix epoch; 0 in artificial events |
 //! | 4 | type | [`EventType`] |
 //! | 5..9 | server_id | the server that wrote the event first |
 //! | 9..13 | event_size | bytes, header included |
-//! | 13..17 | log_pos | low 32 bits of the position after the event in its file; 0: unknown |
+//! | 13..17 | log_pos | low 32 bits of the position after the event in its file; 0 if unknown |
 //! | 17..19 | flags | `LOG_EVENT_*_F` |
 //!
 //! Source: MariaDB Knowledge Base, "2-Binlog Event Header"; MySQL internals, "Binary Log Event Header".
@@ -22,7 +22,7 @@ pub const CHECKSUM_BYTES: usize = 4;
 
 /// The file is still written to; only on format description events.
 pub const FLAG_IN_USE: u16 = 0x1;
-/// Made up by the dump; not in the file.
+/// The dump generated the event, which is not in the file.
 pub const FLAG_ARTIFICIAL: u16 = 0x20;
 /// May be skipped by a reader that does not know the type.
 pub const FLAG_IGNORABLE: u16 = 0x80;
@@ -38,7 +38,8 @@ macro_rules! event_types {
         }
 
         impl EventType {
-            /// The type with this code. Read for each event, several times: so from a table.
+            /// The type with this code. It uses a lookup table, because it is called several times for each
+            /// event.
             pub const fn from_code(code: u8) -> EventType {
                 EventType::BY_CODE[code as usize]
             }
@@ -129,7 +130,7 @@ event_types! {
 /// The first 19 bytes of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EventHeader {
-    /// Seconds since the Unix epoch; 0: the dump made the event up.
+    /// Seconds since the Unix epoch, or 0 in an artificial event.
     pub timestamp: u32,
     pub kind: EventType,
     pub server_id: u32,
@@ -145,7 +146,7 @@ impl EventHeader {
     ///
     /// # Errors
     /// Fewer than 19 bytes.
-    // Read for each event, several times, and mostly for a field or two.
+    // This is called several times for each event, mostly for a field or two.
     #[inline]
     pub fn parse(event: &[u8]) -> Result<EventHeader, Malformed> {
         let header: &[u8; HEADER_BYTES] =
@@ -183,7 +184,7 @@ impl EventHeader {
     }
 }
 
-/// The bytes behind the header; empty if there is not even that.
+/// The bytes after the header. They are empty if the header is truncated.
 pub fn body(event: &[u8]) -> &[u8] {
     event.get(HEADER_BYTES..).unwrap_or_default()
 }

@@ -1,14 +1,15 @@
-//! What one look at a binlog brings: many small events, in memory that is used again.
+//! A reusable buffer for the batch of events that one read from a binlog dump returns.
 
-/// Memory that is kept from one look to the next, in bytes. One event can be a thousand times as large.
+/// How many bytes of memory are kept from one read to the next. A single event can be a thousand times as
+/// large.
 const KEPT_BYTES: usize = 2 << 20;
 
 /// Events in canonical form, in the order of the binlog.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Events {
-    /// One behind the other.
+    /// All events, concatenated.
     bytes: Vec<u8>,
-    /// Where each ends.
+    /// The offset at which each event ends.
     ends: Vec<usize>,
 }
 
@@ -18,7 +19,7 @@ impl Events {
         self.ends.push(self.bytes.len());
     }
 
-    /// Forgets them.
+    /// Removes all events, and keeps some of the memory.
     pub fn clear(&mut self) {
         self.bytes.clear();
         self.bytes.shrink_to(KEPT_BYTES);

@@ -1,16 +1,17 @@
-//! Format description events and checksums.
+//! Parses the format description event at the start of each binlog file, and verifies and removes the
+//! checksums of events.
 //!
 //! Body of a format description event, little-endian:
 //!
 //! | bytes | field | meaning |
 //! |---|---|---|
 //! | 0..2 | binlog_version | 4 |
-//! | 2..52 | server_version | text, filled up with zeros |
-//! | 52..56 | created | seconds since the Unix epoch; 0 in all but the first of a server's run |
+//! | 2..52 | server_version | text, padded with zeros |
+//! | 52..56 | created | seconds since the Unix epoch; 0 except in the first file after a server start |
 //! | 56 | header_length | 19 |
 //! | 57..57+n | post_header_lengths | of event types 1 to n; the entry of this type is 57 + n |
 //! | 57+n | checksum_algorithm | 0 none, 1 CRC32 |
-//! | 58+n.. | checksum | 4 bytes, also where the algorithm is none |
+//! | 58+n.. | checksum | 4 bytes, even if the algorithm is none |
 //!
 //! Source: MariaDB Knowledge Base, "FORMAT_DESCRIPTION_EVENT".
 
@@ -21,15 +22,15 @@ use crate::flavour::Flavour;
 
 const FIXED_BYTES: usize = 57;
 
-/// What stands behind every event of a file or a dump.
+/// The checksum that follows every event of a file or a dump.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Checksum {
     None,
     Crc32,
 }
 
-/// Why an event was refused before anyone looked into it. Stop, but a wrong checksum may be worth
-/// one reconnection: the bytes may have been hurt on the way.
+/// Why an event was refused before its body was parsed. Capture must stop, but a wrong checksum may be worth
+/// one reconnection, because the bytes may have been damaged in transit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum EventError {
     #[error(transparent)]
@@ -48,7 +49,7 @@ pub struct Format {
     pub server_version: String,
     /// Some event fields have another meaning in MariaDB than in MySQL.
     pub flavour: Flavour,
-    /// What stood behind the events in the file.
+    /// The checksum that the events had in the file.
     pub checksum: Checksum,
     post_header_lengths: Vec<u8>,
     canonical: Vec<u8>,
@@ -94,7 +95,8 @@ impl Format {
         })
     }
 
-    /// For events that a server of the other flavour described, and that were logged here as they were.
+    /// The same format for events that a server of the other flavour wrote, and that the local server logged
+    /// unchanged.
     pub fn of_flavour(&self, flavour: Flavour) -> Format {
         Format { flavour, ..self.clone() }
     }
@@ -105,9 +107,9 @@ impl Format {
         self.post_header_lengths.get(entry).map(|&len| usize::from(len))
     }
 
-    /// The event as `BINLOG` takes it: no checksums, not in use, not a server's start. The four
-    /// bytes of a checksum stay at the end: the server finds the algorithm by counting back over
-    /// them.
+    /// The event in the form that a `BINLOG` statement needs: without a checksum algorithm, the in-use flag
+    /// and the server's start time. The four checksum bytes stay at the end, because the server finds the
+    /// algorithm by counting back over them.
     pub fn canonical(&self) -> &[u8] {
         &self.canonical
     }
@@ -120,7 +122,7 @@ fn canonical_fde(up_to_algorithm: &[u8]) -> Vec<u8> {
     }
     event.extend_from_slice(&[0; CHECKSUM_BYTES]);
     event[17] &= !(FLAG_IN_USE as u8);
-    // When and where it was written is no part of the format: each file has an event of its own.
+    // The time and the position differ in each file, and are not part of the format.
     event[0..4].fill(0);
     event[13..17].fill(0);
     // A creation time says that the server has just started, and ends an open transaction.
@@ -129,20 +131,20 @@ fn canonical_fde(up_to_algorithm: &[u8]) -> Vec<u8> {
     event
 }
 
-/// Verifies and takes off the checksums of a dump or a file, as its format description events say.
+/// Verifies and removes the checksums of a dump or a file, following its format description events.
 #[derive(Debug, Clone)]
 pub struct Checksums {
     current: Checksum,
 }
 
 impl Checksums {
-    /// `first` stands behind what comes before the first format description event: what the
-    /// session asked for with `@master_binlog_checksum`, none in a file.
+    /// `first` applies to the events before the first format description event. In a dump it is what the
+    /// session requested with `@master_binlog_checksum`, and in a file it is none.
     pub const fn new(first: Checksum) -> Checksums {
         Checksums { current: first }
     }
 
-    /// Turns an event as the server sent it into canonical form, where it stands.
+    /// Converts an event from the server to canonical form, in place.
     ///
     /// # Errors
     /// The length or the checksum is wrong.
@@ -160,8 +162,8 @@ impl Checksums {
             }
             length = format.canonical.len() - CHECKSUM_BYTES;
         } else if self.current == Checksum::None && header.kind == EventType::Rotate {
-            // A dump opens with one that the server makes up before any format description event has said
-            // that there are checksums.
+            // A dump starts with an artificial rotate event, before any format description event has
+            // announced checksums.
             if verify_checksum(event).is_ok() {
                 length -= CHECKSUM_BYTES;
             }
@@ -175,7 +177,7 @@ impl Checksums {
     }
 }
 
-/// An event as a file or a dump has it; its size is set.
+/// Builds an event as it appears in a file or a dump, with its size and checksum.
 pub fn sealed(header: EventHeader, body: &[u8], checksum: Checksum) -> Vec<u8> {
     let behind = if checksum == Checksum::Crc32 { CHECKSUM_BYTES } else { 0 };
     let event_size = (HEADER_BYTES + body.len() + behind) as u32;

@@ -1,9 +1,10 @@
-//! Rows events in parts (172): what MariaDB 12.3 and later make of one that is longer than
-//! `binlog_row_event_fragment_threshold`.
+//! Reassembles fragmented rows events (type 172). MariaDB 12.3 and later split a rows event that is longer
+//! than `binlog_row_event_fragment_threshold`.
 //!
-//! Body: the number of parts (4 bytes), the number of this one, from 1 on (4), flags (1; 0x1: the length of the whole
-//! event follows in 8 bytes, as in the first part), and the part. All parts together are the rows event from its
-//! header on, without a checksum. Source: MariaDB Knowledge Base, "PARTIAL_ROW_DATA_EVENT".
+//! The body has the number of parts (4 bytes), the number of this part starting at 1 (4 bytes), flags (1
+//! byte), and the data. The flag 0x1, which the first part has, means that the length of the whole event
+//! follows in 8 bytes. Together, the parts are the rows event with its header but without a checksum. Source:
+//! MariaDB Knowledge Base, "PARTIAL_ROW_DATA_EVENT".
 
 use super::event::{self, HEADER_BYTES, set_event_size};
 use crate::cursor::Cursor;
@@ -17,7 +18,7 @@ const BYTES_MAX: u64 = 1 << 30;
 /// The parts that came so far.
 #[derive(Debug, Default)]
 pub(super) struct Fragments {
-    /// Of the event that is being put together; 0: none is.
+    /// The number of parts of the event that is being reassembled, or 0 if there is none.
     count: u32,
     next: u32,
     bytes: u64,
@@ -25,7 +26,7 @@ pub(super) struct Fragments {
 }
 
 impl Fragments {
-    /// Takes the next part; gives the whole event with the last one.
+    /// Accepts the next part, and returns the whole event after the last one.
     pub(super) fn push(&mut self, event: &[u8]) -> Result<Option<Vec<u8>>, Malformed> {
         let mut cursor = Cursor::new(event::body(event), WHAT);
         let (count, number, flags) = (cursor.u32()?, cursor.u32()?, cursor.u8()?);

@@ -1,7 +1,8 @@
-//! The small events around transactions: where they begin, what they are called, where the dump is.
+//! Parses the small events around transactions: MariaDB's GTID and GTID list events, and rotate, heartbeat
+//! and Xid events.
 //!
-//! Sources: MariaDB Knowledge Base, "GTID_EVENT", "GTID_LIST_EVENT", "ROTATE_EVENT",
-//! "HEARTBEAT_LOG_EVENT"; MySQL source documentation, `Heartbeat_event_v2`.
+//! Sources: MariaDB Knowledge Base, "GTID_EVENT", "GTID_LIST_EVENT", "ROTATE_EVENT", "HEARTBEAT_LOG_EVENT";
+//! MySQL source documentation, `Heartbeat_event_v2`.
 
 use super::event::{self, EventHeader, EventType};
 use crate::cursor::Cursor;
@@ -96,7 +97,7 @@ pub fn gtid_list(event: &[u8]) -> Result<Vec<MariaDbGtid>, Malformed> {
     (0..count).map(next).collect()
 }
 
-/// The same as a position.
+/// Reads a GTID list event as a GTID position.
 ///
 /// # Errors
 /// It ends early.
@@ -106,7 +107,7 @@ pub fn parse_gtid_list(event: &[u8]) -> Result<GtidPosition, Malformed> {
     Ok(position)
 }
 
-/// Which file comes next, and where the dump goes on in it.
+/// The next binlog file, and the position at which the dump continues in it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rotate {
     pub position: u64,
@@ -125,7 +126,7 @@ impl Rotate {
     }
 }
 
-/// Where the dump stands while nothing comes.
+/// The position of the dump while the server has no events to send.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Heartbeat {
     pub position: u64,
@@ -175,7 +176,7 @@ pub fn parse_xid(event: &[u8]) -> Result<u64, Malformed> {
     Cursor::new(event::body(event), "Xid event").u64()
 }
 
-/// The text of an annotate rows (MariaDB) event: the statement behind the rows.
+/// The text of MariaDB's annotate rows event, which is the statement that produced the rows.
 pub fn annotation(event: &[u8]) -> std::borrow::Cow<'_, str> {
     String::from_utf8_lossy(event::body(event))
 }

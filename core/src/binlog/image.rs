@@ -1,9 +1,9 @@
-//! Row images: the values of one row, decoded without copying.
+//! Decodes row images, which hold the column values of one row in a rows event, without copying them.
 //!
-//! An image is a bitmap of NULL columns (lowest bit first) and then the values of the others, one
-//! behind the other; how long each is follows from its type, its metadata and, for strings, a length
-//! in front. Little-endian but for DECIMAL, BIT and the temporal types with fractions. Source:
-//! MariaDB Knowledge Base, "Rows_event_v1"; MySQL, `sql-common/my_time.cc`.
+//! An image is a bitmap of NULL columns (lowest bit first), followed by the values of the other columns. The
+//! length of each value follows from its type and metadata, and for strings from a length prefix. Values are
+//! little-endian, except DECIMAL, BIT and the temporal types with fractions. Source: MariaDB Knowledge Base,
+//! "Rows_event_v1"; MySQL, `sql-common/my_time.cc`.
 
 use std::ops::Range;
 
@@ -65,7 +65,8 @@ pub const fn real_type(type_code: u8, meta: u16) -> u8 {
     }
 }
 
-/// Greatest length in bytes of a STRING column's values: two of its bits hide, inverted, in the type.
+/// The maximum length in bytes of a STRING column's values. Two of its bits are stored, inverted, in the type
+/// byte of the metadata.
 pub const fn string_max_bytes(meta: u16) -> usize {
     let (high, low) = (meta & 0xff, meta >> 8);
     (low | ((high & 0x30) ^ 0x30) << 4) as usize
@@ -81,9 +82,9 @@ pub struct Values<'a> {
 }
 
 impl<'a> Values<'a> {
-    /// Values of the image at the front of `image`; bytes behind it are left alone.
+    /// Iterates over the image at the start of `image`, and ignores any bytes after it.
     pub fn new(columns: &'a [Column], image: &'a [u8]) -> Values<'a> {
-        // An image without even its bitmap gives errors, not values: no bits are NULL, no bytes left.
+        // If even the bitmap is truncated, both slices are empty, and iteration gives errors.
         let (nulls, rest) = image.split_at_checked(columns.len().div_ceil(8)).unwrap_or_default();
         Values { columns: columns.iter(), nulls, rest, index: 0 }
     }
@@ -116,10 +117,10 @@ impl<'a> Iterator for Values<'a> {
     }
 }
 
-/// The value that stands in one of an image's [`Places`].
+/// Decodes the value in one of an image's [`Places`].
 ///
 /// # Errors
-/// It is none of the column.
+/// The bytes are not a valid value of the column.
 pub fn value<'a>(column: &Column, place: &'a [u8]) -> Result<Value<'a>, Malformed> {
     let (prefix, len) = measure(column, place)?;
     decode(column, place.get(prefix..prefix + len).ok_or(SHORT_IMAGE)?)
@@ -141,8 +142,8 @@ pub fn image_len(columns: &[Column], bytes: &[u8]) -> Result<usize, Malformed> {
     if at > bytes.len() { Err(SHORT_IMAGE) } else { Ok(at) }
 }
 
-/// Where each column's value stands in an image, its length prefix included; None where it is NULL. Ends with an error
-/// where the image does.
+/// Iterates over the byte range of each column's value in an image, including its length prefix. NULL gives
+/// `None`. A truncated image ends with an error.
 #[derive(Debug)]
 pub struct Places<'a> {
     columns: &'a [Column],
@@ -153,7 +154,7 @@ pub struct Places<'a> {
 }
 
 impl<'a> Places<'a> {
-    /// Of the image at the front of `image`, which has all columns.
+    /// Iterates over the image at the start of `image`, which must have all columns.
     pub fn new(columns: &'a [Column], image: &'a [u8]) -> Places<'a> {
         Places { columns, image, index: 0, at: columns.len().div_ceil(8) }
     }
@@ -181,7 +182,7 @@ impl Iterator for Places<'_> {
     }
 }
 
-/// Lengths of the length prefix and of the value behind it.
+/// The lengths of the value's length prefix and of the value itself.
 #[inline]
 pub(super) fn measure(column: &Column, bytes: &[u8]) -> Result<(usize, usize), Malformed> {
     let meta = column.meta;

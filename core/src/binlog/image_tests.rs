@@ -1,3 +1,5 @@
+//! Tests of decoding the values of each column type from row images.
+
 use proptest::prelude::*;
 
 use super::super::testing::{self, column};

@@ -1,5 +1,6 @@
-//! Before-images of the primary key alone: what a server needs of a row to find it. It reads the rest itself, and
-//! logs all of it; a whole image would be sent, copied and read for nothing.
+//! Reduces before images to the primary key, for row events that are applied at a target. The server needs
+//! only the key to find the row, and reads and logs the other columns itself. Sending the whole image would
+//! be wasted work.
 
 use crate::binlog::image::Places;
 use crate::catalog::TableVersion;

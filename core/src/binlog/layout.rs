@@ -1,7 +1,7 @@
-//! Whether a type that a server prints is the one that a table map describes.
+//! Checks whether a column type from the information schema matches the column in a table map event.
 //!
-//! Rows may be read long after they were written, and the table altered meanwhile: what the server says of a column
-//! then is not what its values were written as.
+//! Rows may be read long after they were written, and the table may have been altered since. The server's
+//! current type then does not describe the logged values.
 
 use super::image::*;
 use crate::catalog::sql_type::SqlType;
@@ -12,14 +12,15 @@ use crate::charset::character_bytes_max;
 pub(super) struct ColumnLayout {
     pub type_code: u8,
     pub meta: u16,
-    /// None: the event does not say it.
+    /// `None` if the event has no signedness metadata.
     pub unsigned: Option<bool>,
     /// 0: not a character column, or not known.
     pub collation: u16,
 }
 
 impl ColumnLayout {
-    /// Whether the server lays out values of this type so. One that this release does not know is taken to be right.
+    /// Whether the server stores values of this type with this layout. A type that this release does not know
+    /// is assumed to match.
     pub(super) fn is_of(&self, told: &SqlType<'_>) -> bool {
         let ColumnLayout { type_code, meta, .. } = *self;
         let real = real_type(type_code, meta);

@@ -1,8 +1,10 @@
-//! Rows events whose images lack columns. MariaDB 11.8 leaves those that it computes out of updates and deletes, whatever
-//! `binlog_row_image` says; a session with another one than FULL leaves out what it likes.
+//! Completes rows events whose images lack columns. MariaDB 11.8 omits generated columns from updates and
+//! deletes, whatever `binlog_row_image` is. A session whose `binlog_row_image` is not FULL omits other
+//! columns too.
 //!
-//! What is behind this reads whole images, so each is filled up with NULL. Whether nothing is lost by that is known once the
-//! table is: servers that leave generated columns out compute them where they apply such rows, too.
+//! Later stages need whole images, so the missing columns are filled with NULL. Whether that loses data is
+//! decided once the table's definition is known. Generated columns are not lost, because servers that omit
+//! them also compute them when they apply such rows.
 
 use std::collections::BTreeSet;
 
@@ -20,14 +22,15 @@ const WHAT: &str = "row image that lacks columns";
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Filled {
     pub event: Vec<u8>,
-    /// Places of the columns that an image lacked.
+    /// The indexes of the columns that an image lacked.
     pub left_out: BTreeSet<u16>,
 }
 
-/// Fills the images up; `columns` are those of the event's table map, of which types and metadata count.
+/// Fills the missing columns with NULL. `columns` come from the event's table map, and only their types and
+/// metadata are used.
 ///
 /// # Errors
-/// The event ends early, or has other columns.
+/// The event is truncated, or has a different number of columns.
 pub(super) fn fill(event: &[u8], columns: &[Column], format: &Format) -> Result<Filled, RowsError> {
     let (rows, present) = RowsEvent::parse_any(event, format)?;
     if rows.columns != columns.len() {

@@ -1,3 +1,5 @@
+//! Tests of filling row images that lack columns.
+
 use super::super::event::EventType;
 use super::super::format::tests::mariadb;
 use super::super::image::Values;

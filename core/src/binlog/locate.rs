@@ -1,6 +1,8 @@
-//! Finds the place at which a channel is told to begin, in the events of one binlog file and those behind
-//! it: a state machine without a socket. A place is good only between two transactions, and GTIDs only
-//! where everything before the place is among them and nothing behind it is.
+//! Finds a channel's `start` position by reading binlog events from the beginning of a file. It is a state
+//! machine that does no I/O.
+//!
+//! A position is valid only between two transactions. A GTID set is valid only if it contains every
+//! transaction before some position, and none after it.
 
 use super::begin::{BinlogPlace, FIRST_EVENT, StartAt};
 use super::event::{self, EventHeader, EventType};
@@ -9,7 +11,7 @@ use super::mysql_gtid::MySqlGtidEvent;
 use crate::cursor::Malformed;
 use crate::gtid::{GtidPosition, GtidSet};
 
-/// Why there is no such place. One line each: what and what to do.
+/// Why the start position was not found. Each message is one line, and says what to do.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LocateError {
     #[error(transparent)]
@@ -64,9 +66,9 @@ pub struct Finder {
     /// Where the last event ended.
     end: u64,
     gtids: GtidPosition,
-    /// The head of the file that says what is before it was read.
+    /// Whether the event that lists the GTIDs before this file has been read.
     listed: bool,
-    /// The position was met in the head of the file.
+    /// Whether the wanted position was reached before that event.
     met: bool,
 }
 
@@ -80,15 +82,15 @@ impl Finder {
         Finder { target, file: file.to_owned(), end: FIRST_EVENT, gtids: purged, listed: false, met: false }
     }
 
-    /// Takes the next canonical event; gives the place once it is known.
+    /// Accepts the next canonical event, and returns the position once it is known.
     ///
     /// # Errors
-    /// There is no such place.
+    /// The position does not exist.
     pub fn event(&mut self, event: &[u8]) -> Result<Option<BinlogPlace>, LocateError> {
         use EventType::*;
         let header = EventHeader::parse(event)?;
         match header.kind {
-            // The dump has read all that there is.
+            // The dump has reached the end of the binlog.
             Heartbeat | HeartbeatV2 => return self.caught_up(),
             Rotate if header.is_artificial() || header.log_pos == 0 => return self.next_file(event),
             _ => {}
@@ -107,7 +109,7 @@ impl Finder {
         self.behind()
     }
 
-    /// What the place before this event says.
+    /// Checks whether the wanted position is just before this event.
     fn before(&mut self, event: &[u8], header: EventHeader) -> Result<Option<BinlogPlace>, LocateError> {
         let gtid = match header.kind {
             EventType::Gtid => Some(Some(GtidEvent::parse(event)?.gtid)),
@@ -137,7 +139,7 @@ impl Finder {
         Ok(None)
     }
 
-    /// What the place behind the event that was just taken says.
+    /// Checks whether the wanted position is reached, or was missed, after the last event.
     fn behind(&self) -> Result<Option<BinlogPlace>, LocateError> {
         match &self.target {
             Target::Position(_) if self.met => Ok(self.listed.then(|| self.place())),
@@ -179,7 +181,7 @@ impl Finder {
         self.listed = true;
     }
 
-    /// Headers have 32 bits of the position, or none at all.
+    /// A header has only the low 32 bits of the position, or no position at all.
     fn advance(&mut self, header: EventHeader, bytes: usize) {
         if header.log_pos == 0 {
             self.end += bytes as u64;
@@ -202,7 +204,7 @@ impl Finder {
     }
 }
 
-/// Events that no transaction has.
+/// Whether events of this type occur only outside transactions.
 fn is_between_transactions(kind: EventType) -> bool {
     use EventType::*;
     matches!(
@@ -211,18 +213,19 @@ fn is_between_transactions(kind: EventType) -> bool {
     )
 }
 
-/// Whether everything `before` a binlog file is behind the place: the place is then in that file or in a
+/// Whether `wanted` contains all GTIDs `before` a binlog file. The position is then in that file or in a
 /// later one.
 pub fn is_not_before(wanted: &GtidPosition, before: &GtidPosition) -> bool {
     wanted.contains(before)
 }
 
-/// Whether the place that was found is what was asked for by GTIDs. `executed` is all that the server has.
+/// Checks that the position that was found matches the wanted GTIDs. `executed` is all that the server has.
 ///
-/// GTIDs of servers and domains that it knows nothing of are skipped: a replica has its own too.
+/// GTIDs of servers and domains that the server does not know are ignored, because a replica also has GTIDs
+/// of its own.
 ///
 /// # Errors
-/// It is not; why.
+/// The position does not match.
 pub fn judge(wanted: &GtidPosition, found: &BinlogPlace, executed: &GtidPosition) -> Result<(), LocateError> {
     let shared = wanted.shared_with(executed);
     if shared.is_empty() {

@@ -1,3 +1,5 @@
+//! Tests of finding a channel's start position in hand-made binlog files.
+
 use super::*;
 use crate::binlog::testing::{event, gtid, query};
 

@@ -1,9 +1,9 @@
-//! Whether a binlog file is still the one that was captured.
+//! Detects that a binlog file was replaced by another file of the same name.
 //!
-//! Servers write to no file any more once they were started anew, and a file's format description event
-//! says when the file was made. So a place in a file of the same name and birth has everything before it
-//! as it was. A server that was set back to an older state makes files of the same names again, and after
-//! a while even its positions and GTIDs look familiar; their birth does not.
+//! A restarted server never appends to an old file, and a file's format description event has its creation
+//! time. A file with the same name and creation time therefore still has the contents that were captured. A
+//! server that was restored to an older state creates files with the same names again. After a while even its
+//! positions and GTIDs look familiar, but the creation times differ.
 
 use rkyv::{Archive, Deserialize, Serialize};
 
@@ -13,7 +13,7 @@ const REMEMBERED: usize = 16;
 /// One binlog file.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogFile {
-    /// SCN epoch: which server's.
+    /// The epoch, which identifies the server that wrote the file.
     pub epoch: u32,
     /// Number at the end of its name.
     pub log_index: u32,
@@ -30,12 +30,12 @@ pub struct LogFiles {
     lost: Option<u32>,
 }
 
-/// A file of this name was captured, and it was another one.
+/// A different file with this name was captured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Replaced;
 
 impl LogFiles {
-    /// Takes note of a file before anything in it is captured; true: it was not known.
+    /// Records a file before anything in it is captured. Returns true if it is new.
     ///
     /// # Errors
     /// Another file of that name was captured from that server.
@@ -56,8 +56,8 @@ impl LogFiles {
         self.files.iter().copied()
     }
 
-    /// Remembers that the epoch's server lacks what was captured of it: soon it gives the numbers that it
-    /// lost to other transactions.
+    /// Records that the epoch's server lacks captured transactions. This must be remembered, because the
+    /// server soon reuses their GTIDs.
     pub fn lose(&mut self, epoch: u32) {
         self.lost = Some(epoch);
     }

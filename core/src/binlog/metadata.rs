@@ -37,13 +37,14 @@ pub(super) enum Signedness {
 /// The fields of the table map's optional part that Weft uses.
 #[derive(Debug, Default)]
 pub(super) struct Metadata<'a> {
-    /// Of each column; empty: not told.
+    /// The name of each column, or empty if the event has no names.
     pub(super) names: Vec<&'a [u8]>,
-    /// Of each column; empty: not told.
+    /// The signedness of each column, or empty if the event does not have it.
     pub(super) signs: Vec<Signedness>,
-    /// Of each column, 0 where it is not a character column; None: not told.
+    /// The collation of each column, if the event has them. It is 0 for a column that is not a string.
     pub(super) collations: Option<Vec<u16>>,
-    /// Some with the names: a table without primary key has no such field.
+    /// This is `Some` whenever the event has names. A table without a primary key has no such field, and gets
+    /// an empty list.
     pub(super) primary_key: Option<Vec<u16>>,
     /// (column, labels) of ENUM and SET columns.
     labels: Vec<(usize, Vec<&'a [u8]>)>,
@@ -90,8 +91,9 @@ impl<'a> Metadata<'a> {
         Ok(metadata)
     }
 
-    /// Labels of the column when the event was written. They come in the column's character set: where this release does
-    /// not read that, they are those of `told`, what the server says, if they may be the same, and else none.
+    /// The column's labels when the event was written. The event has them in the column's character set. If
+    /// this release cannot decode that, the server's current labels (`told`) are used provided that they may
+    /// be the same. Otherwise the result is empty.
     pub(super) fn labels(&self, column: usize, told: Vec<String>) -> Vec<String> {
         let Some((_, texts)) = self.labels.iter().find(|(of, _)| *of == column) else { return told };
         let collation = self.collations.as_ref().and_then(|collations| collations.get(column).copied());

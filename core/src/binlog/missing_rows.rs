@@ -1,8 +1,9 @@
-//! Changes whose rows the binlog does not have: a session logged them as statements, or without all columns.
+//! Collects the changes of a transaction that the binlog has no complete rows for, because a session logged
+//! them as statements or without all columns.
 //!
-//! Nobody can replicate them, and whoever replicates one of their tables must not go on as if nothing had
-//! happened. What a transaction has of them goes on as one statement in its place, rows and all: half of a
-//! transaction is none.
+//! Such changes cannot be replicated, and a direction that replicates one of their tables must not ignore
+//! them. The whole transaction, including the rows that it does have, is therefore replaced by one statement.
+//! Applying only half of it would be wrong.
 
 use std::collections::BTreeSet;
 
@@ -22,19 +23,21 @@ use crate::tables::may_be_chosen;
 use crate::tables::{NameCase, TableFilter, TableName};
 use crate::transaction::{Ddl, DdlKind};
 
-/// Most characters of statements that are kept: enough to know them by.
+/// The maximum number of characters of statement text that are kept, which is enough to recognize the
+/// statements.
 const TEXT_CHARS_MAX: usize = 1_000;
-/// Stands in the text of a change that was logged without all columns.
+/// Marks the text of a change that was logged without all columns.
 const NOT_FULL: &str = "/* binlog_row_image was not FULL */";
 
 impl LeftOut {
-    /// Whether anything is missing for that: what the server computes each target does again.
+    /// Whether data is really missing. Generated columns do not count, because each target computes them
+    /// again.
     pub fn is_missing(&self, table: &TableVersion) -> bool {
         self.columns.iter().any(|at| !table.columns[usize::from(*at)].generated)
     }
 }
 
-/// What a transaction has of such changes.
+/// The changes of one transaction that lack rows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MissingRows {
     text: String,
@@ -43,9 +46,11 @@ pub struct MissingRows {
     tables: BTreeSet<TableName>,
     /// A statement among them may have changed any table.
     any_table: bool,
-    /// Columns that rows came without, one entry for each table map. Whether they are missing hangs on the table.
+    /// The columns that row images lacked, for each table map. Whether they matter depends on the table's
+    /// definition.
     left_out: Vec<LeftOut>,
-    /// By which its statements may have written more; and those of them whose programs were not looked at yet.
+    /// The names through which the statements may have run stored programs. The next field has those that
+    /// were not examined yet.
     entries: BTreeSet<ProgramEntry>,
     unfollowed: Vec<ProgramEntry>,
     /// A statement may have run a program that Weft's account cannot read.
@@ -54,17 +59,18 @@ pub struct MissingRows {
     has_ambiguous_rollback: bool,
 }
 
-/// Columns of a table that rows came without.
+/// The columns of one table that row images lacked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeftOut {
     /// Canonical event.
     pub table_map: Vec<u8>,
-    /// Their places.
+    /// The indexes of the columns.
     pub columns: BTreeSet<u16>,
 }
 
 impl MissingRows {
-    /// A statement changed rows. Those of the server's and Weft's own tables are nobody's matter.
+    /// Adds a statement that changed rows. It is ignored if it changed only the server's or Weft's own
+    /// tables.
     pub(super) fn add_statement(&mut self, statement: &Ddl) {
         if !statement.tables.is_empty() && statement.tables.iter().all(TableName::is_internal) {
             return;
@@ -74,7 +80,7 @@ impl MissingRows {
         self.add(&statement.statement, statement.tables.iter().cloned());
     }
 
-    /// The same for one that fires triggers and calls functions.
+    /// Adds a statement that may also fire triggers and call functions.
     pub(super) fn add_change(&mut self, change: &Ddl, settings: &SessionSettings) {
         self.add_statement(change);
         if change.tables.iter().any(|table| !table.is_internal()) {
@@ -87,8 +93,8 @@ impl MissingRows {
         self.unfollowed.extend(entries.into_iter().filter(|entry| self.entries.insert(entry.clone())));
     }
 
-    /// Adds the tables that stored programs write for its statements. Gives an entry whose programs have to be `known`
-    /// first; None: all are followed to their ends.
+    /// Adds the tables that stored programs write on behalf of the statements. Returns an entry whose
+    /// programs must first be added to `known`, or `None` once all entries are examined.
     pub fn follow(&mut self, known: &HashMap<ProgramEntry, Vec<StoredProgram>>) -> Option<ProgramEntry> {
         while let Some(entry) = self.unfollowed.last().filter(|_| !self.any_table).cloned() {
             let Some(programs) = known.get(&entry) else { return Some(entry) };
@@ -123,7 +129,7 @@ impl MissingRows {
         self.has_ambiguous_rollback
     }
 
-    /// Rows came without these columns, and have NULL in them now.
+    /// Records that rows lacked these columns, which were filled with NULL.
     pub(super) fn add_left_out(&mut self, one: LeftOut) {
         // Each statement has a table map of its own; their headers differ by their time.
         let of_table =
@@ -134,8 +140,8 @@ impl MissingRows {
         }
     }
 
-    /// What is to be looked at: whoever finds that the server does not compute such a column adds the table as
-    /// [partial](MissingRows::add_partial).
+    /// Takes the omitted columns for the caller to check. If one is not generated, the caller adds the table
+    /// as [partial](MissingRows::add_partial).
     pub fn take_left_out(&mut self) -> Vec<LeftOut> {
         std::mem::take(&mut self.left_out)
     }
@@ -157,22 +163,23 @@ impl MissingRows {
         }
     }
 
-    /// Gives the tables the names that the server compares.
+    /// Converts the table names to the case in which the server compares them.
     pub fn compare_as(&mut self, case: NameCase) {
         if case == NameCase::Ignored {
             self.tables = std::mem::take(&mut self.tables).into_iter().map(|name| case.name(name)).collect();
         }
     }
 
-    /// Whether a table that one of these filters chooses may have been changed so.
+    /// Whether any table that one of these filters selects may have such changes.
     pub fn concern(&self, wanted: &[TableFilter]) -> bool {
         let is_wanted = |table| wanted.iter().any(|filter| may_be_chosen(filter, table));
         self.any_table || self.tables.iter().any(is_wanted)
     }
 
-    /// What goes on in the place of the transaction; `with_rows` are the tables of which it has rows.
+    /// Builds the statement that replaces the transaction. `with_rows` are the tables for which it has row
+    /// events.
     pub fn into_statement(mut self, with_rows: BTreeSet<TableName>) -> Ddl {
-        // More than the statement says goes with it.
+        // The prefix shows that the transaction contained more than this text.
         let begins = if with_rows.is_empty() { "" } else { "BEGIN; " };
         self.tables.extend(with_rows);
         Ddl {
@@ -184,10 +191,10 @@ impl MissingRows {
     }
 }
 
-/// The tables that these canonical events of a transaction have rows of, but for the server's and Weft's own.
+/// The tables that have rows in these canonical events, except the server's and Weft's own.
 ///
 /// # Errors
-/// An event ends early.
+/// An event is truncated.
 pub fn tables_with_rows(events: &[u8], format: &Format) -> Result<BTreeSet<TableName>, Malformed> {
     let (mut maps, mut with_rows) = (HashMap::new(), BTreeSet::new());
     let mut rest = &events[leading(events).map_or(0, <[u8]>::len)..];

@@ -1,3 +1,5 @@
+//! Tests of transactions that were logged as statements, or without all columns.
+
 use super::super::assembler::{AssembleError, Assembled, Assembler, AssemblerConfig, RawTransaction};
 use super::super::classify::{Statement, classify};
 use super::super::format::tests::mariadb_fde;
@@ -36,7 +38,8 @@ fn write_without_all_columns() -> Vec<u8> {
     event
 }
 
-/// What stands in for the transaction where one of these tables is replicated; None: it goes on as it is.
+/// The statement that replaces the transaction if one of these tables is replicated, or `None` if the
+/// transaction stays as it is.
 fn stands_in(transaction: RawTransaction, wanted: &str) -> Option<(String, Vec<String>)> {
     let format = Format::parse(&mariadb_fde(1, false)).expect("a format");
     let with_rows = tables_with_rows(&transaction.events, &format).expect("sound");

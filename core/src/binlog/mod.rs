@@ -1,7 +1,12 @@
-//! The binlog stage: events as the server wrote them, decoded without copying, and the transactions they form.
+//! Everything that Weft knows about the binlog format: parsing events without copying them, assembling them
+//! into transactions, and writing events for `BINLOG` statements. This module also decides which server's
+//! binlog to read, and where capture resumes in it.
 //!
-//! Bytes come from a server, a peer or a file, so every parser here refuses what it cannot read with
-//! a typed error: it neither panics nor allocates more than it was given bytes for.
+//! Most code here expects events in *canonical form*, which means without a checksum, and with the size in
+//! the header adjusted to match.
+//!
+//! The bytes come from a server, a peer or a file, so every parser returns a typed error for input that it
+//! cannot read. None of them panics, or reserves memory for a length that it has not checked.
 
 pub mod address;
 mod assembled;

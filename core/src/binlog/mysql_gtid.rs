@@ -30,15 +30,17 @@ const LOGICAL_CLOCK: u8 = 2;
 const TWO_TIMES: u64 = 1 << 55;
 const SERIALIZATION_VERSION: u64 = 1;
 
-/// What a GTID event says of the transaction behind it.
+/// The GTID and commit time of the transaction that follows the event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MySqlGtidEvent {
-    /// None: the server gives no GTIDs.
+    /// `None` if the server does not assign GTIDs.
     pub gtid: Option<Gtid>,
-    /// When the transaction was first committed, by the clock of the server that did; None: older than MySQL 8.0.
+    /// When the transaction was first committed, by the clock of the server that committed it. It is `None`
+    /// before MySQL 8.0.
     ///
-    /// What came by native replication was committed here later. By that time a change would be another one at
-    /// each server of an instance, and newer after a switch than other sites know it.
+    /// A replica commits the transaction later. If that time were used, a change would get a different
+    /// version at each server of an instance, and after a failover it would be newer than other sites know
+    /// it.
     pub commit_time: Option<Micros>,
 }
 
@@ -79,7 +81,7 @@ fn plain(mut cursor: Cursor<'_>) -> Result<MySqlGtidEvent, Malformed> {
     Ok(MySqlGtidEvent { gtid, commit_time })
 }
 
-/// None: the event ends before.
+/// Returns `None` if the event ends before this field.
 fn seven_bytes(cursor: &mut Cursor<'_>) -> Option<u64> {
     let [a, b, c, d, e, f, g] = cursor.array().ok()?;
     Some(u64::from_le_bytes([a, b, c, d, e, f, g, 0]))
@@ -123,7 +125,8 @@ fn tagged(mut cursor: Cursor<'_>) -> Result<MySqlGtidEvent, Malformed> {
             known if known < KNOWN => {
                 cursor.variable()?;
             }
-            // Nobody but a later release knows how long it is; fields rise, so all that follow are later's too.
+            // Only a later release knows this field's length. Field numbers increase, so all following fields
+            // are unknown too.
             _ => break,
         }
     }

@@ -1,4 +1,5 @@
-//! The transaction that is being read: its rows so far, in bounded memory.
+//! The transaction that the assembler is currently reading. It collects events and tracks savepoints, and
+//! splits off chunks so that its memory stays bounded.
 
 use std::ops::Range;
 
@@ -25,11 +26,11 @@ pub(super) struct Open {
     pub(super) gtid: Option<Gtid>,
     pub(super) server_id: u32,
     pub(super) time: Micros,
-    /// Of the latest rows event, on MariaDB.
+    /// On MariaDB, the time of the latest rows event.
     pub(super) rows_time: Option<Micros>,
-    /// A BEGIN was seen or is implied; otherwise the next statement stands alone.
+    /// Whether a BEGIN was seen or is implied. Otherwise the next statement is outside any transaction.
     pub(super) begun: bool,
-    /// A phase of an ALTER that changes nothing yet or any more.
+    /// Whether this is the start or the rollback of a two-phase ALTER, which changes nothing.
     pub(super) idle_alter: bool,
     /// DDL inside of the transaction (CREATE TABLE … SELECT).
     pub(super) statements: Vec<Ddl>,
@@ -37,17 +38,17 @@ pub(super) struct Open {
     pub(super) chunks: u32,
     pub(super) events: BytesMut,
     pub(super) has_rows: bool,
-    /// Where in `events` the table maps are of the statement that is being read: its rows in the next chunk
-    /// need them again.
+    /// The ranges in `events` of the current statement's table maps. Its rows in the next chunk need them
+    /// again.
     pub(super) maps: Vec<Range<usize>>,
     pub(super) savepoints: Savepoints,
     pub(super) rolled_back: RolledBack,
-    /// Of a rows event that comes in parts.
+    /// The parts of a fragmented rows event.
     pub(super) fragments: Fragments,
 }
 
 impl Open {
-    /// As the event that begins the transaction says.
+    /// Starts a transaction with the server id and time of its first event.
     pub(super) fn at(header: EventHeader) -> Open {
         let time = Micros::from_secs(u64::from(header.timestamp));
         Open { server_id: header.server_id, time, ..Open::default() }
@@ -88,14 +89,16 @@ impl Open {
         chunk
     }
 
-    /// A rows event came by. The last one of a statement uses its table maps up.
+    /// Notes that a rows event was read. After the last one of a statement, its table maps are no longer
+    /// valid.
     pub(super) fn rows_passed(&mut self, ends_statement: bool) {
         if ends_statement {
             self.maps.clear();
         }
     }
 
-    /// A DDL belongs to the transaction. What it takes away no row of it shows.
+    /// Adds a DDL statement that is part of the transaction. The rows that a destructive one removes have no
+    /// row events.
     pub(super) fn ddl(&mut self, ddl: Ddl, event: &[u8]) {
         if ddl.kind == DdlKind::Destructive {
             self.missing.add_statement(&ddl);
@@ -105,7 +108,7 @@ impl Open {
         self.statements.push(ddl);
     }
 
-    /// Hands out what is held if the next event would not fit.
+    /// Splits off the held events as a chunk if the next event would not fit.
     fn make_room(&mut self, event_bytes: usize, spill_bytes: usize) -> Option<TxChunk> {
         if !self.has_rows || self.events.len() + event_bytes <= spill_bytes {
             return None;
@@ -131,7 +134,7 @@ impl Open {
         self.savepoints.set(name, ChunkOffset { chunk: self.chunks, bytes: self.events.len() });
     }
 
-    /// Drops the rows behind the savepoint.
+    /// Drops the rows after the savepoint.
     pub(super) fn roll_back_to(&mut self, name: String) -> Result<(), AssembleError> {
         let Savepoint { at: savepoint, is_ambiguous } =
             self.savepoints.roll_back_to(&name).ok_or(AssembleError::Savepoint(name))?;
@@ -149,8 +152,8 @@ impl Open {
         Ok(())
     }
 
-    /// What is held, and the memory for those of the next transaction: it is the same as soon as nobody has
-    /// these any more.
+    /// Returns the events, and a buffer for the next transaction. That buffer reuses their memory once they
+    /// are dropped.
     pub(super) fn into_events(mut self) -> (Bytes, BytesMut) {
         let events = self.events.split().freeze();
         let is_large = events.len() > MEMORY_KEPT_BYTES;

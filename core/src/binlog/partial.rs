@@ -1,12 +1,11 @@
-//! Partial update rows events (39): version 2 updates whose JSON columns may hold differences from the
-//! row before instead of whole documents (`binlog_row_value_options = PARTIAL_JSON`).
+//! Converts partial update rows events (type 39) into ordinary updates. With `binlog_row_value_options =
+//! PARTIAL_JSON`, their JSON columns may hold differences instead of whole documents.
 //!
-//! As a version 2 update, but before each image after the change there are options (packed; 1: there
-//! are differences) and, if so, a bit for each JSON column, first in the lowest: it holds
-//! [differences](super::json). Source: MySQL source documentation, `Update_rows_partial`.
+//! The layout is that of a version 2 update, with packed options before each after image. If the options are
+//! 1, a bitmap follows that shows which JSON columns hold [differences](super::json), lowest bit first.
+//! Source: MySQL source documentation, `Update_rows_partial`.
 //!
-//! They are completed from the image before the change, which FULL images hold, so that nobody
-//! downstream meets them.
+//! The documents are rebuilt from the full before image, so no later stage sees such events.
 
 use super::event::{self, EventHeader, EventType, HEADER_BYTES, set_event_size};
 use super::format::Format;
@@ -20,7 +19,7 @@ use crate::cursor::Malformed;
 const WHAT: &str = "partial update";
 const SHORT: Malformed = Malformed::Short { what: WHAT };
 const HAS_DIFFERENCES: u64 = 1;
-/// In front of documents and differences.
+/// The size of the length prefix of documents and differences.
 const LENGTH_BYTES: usize = 4;
 
 /// The event as an ordinary update of version 2; `columns` are those of its table map, of which types

@@ -1,3 +1,5 @@
+//! Tests of expanding partial JSON updates.
+
 use proptest::prelude::*;
 
 use super::super::format::tests::mariadb;

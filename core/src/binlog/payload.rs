@@ -1,12 +1,12 @@
-//! Transaction payloads: MySQL's `binlog_transaction_compression` puts all events of a transaction
-//! behind its GTID into one, compressed.
+//! Decompresses transaction payload events. With MySQL's `binlog_transaction_compression`, all events after a
+//! transaction's GTID are compressed into one such event.
 //!
-//! Body: fields of type, length and content (all packed), up to a field of type 0 without more: 1 is
-//! the length of the payload, 2 the compression (0 zstd, 255 none), 3 the length unpacked. Then the
-//! payload: whole events, one behind the other, without checksums. Source: MySQL source documentation,
+//! The body starts with fields of type, length and content (all packed), and a type of 0 ends them. Field 1
+//! is the length of the payload, 2 the compression (0 zstd, 255 none), and 3 the uncompressed length. The
+//! payload follows, and consists of whole events without checksums. Source: MySQL source documentation,
 //! `Transaction_payload_event`.
 //!
-//! It is unpacked event by event: what it holds may be many times as large as memory.
+//! The payload is decompressed one event at a time, because it may be many times larger than memory.
 
 use std::io::Read;
 
@@ -22,7 +22,7 @@ const EVENT_BYTES_MAX: u32 = 1 << 30;
 /// Greatest window of the decompressor, as a power of two: zstd's own limit, and more than any level of MySQL's uses.
 const WINDOW_LOG_MAX: u32 = 27;
 
-/// Why a payload was not understood. Stop.
+/// Why a payload cannot be read. Capture must stop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PayloadError {
     #[error(transparent)]
@@ -70,7 +70,7 @@ impl Payload {
             match field {
                 LENGTH => length = Some(content.packed()?),
                 COMPRESSION => compression = Some(content.packed()?),
-                // The unpacked length is told to those who reserve it.
+                // The uncompressed length is ignored, because no memory is reserved for it.
                 _ => {}
             }
         }

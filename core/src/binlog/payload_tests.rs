@@ -1,3 +1,5 @@
+//! Tests of decompressing transaction payloads.
+
 use proptest::prelude::*;
 
 use super::super::event::EventType;

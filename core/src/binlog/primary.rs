@@ -1,18 +1,18 @@
-//! Which of an instance's servers is its primary: a pure decision over what was captured and what the
-//! servers say of themselves. Nobody is promoted by Weft; it only sees that somebody was.
+//! Decides which server of an instance is its primary, from what was captured and from what the servers
+//! report. Weft never promotes a server. It only detects that one was promoted.
 
 use crate::flavour::Flavour;
 use crate::gtid::{Gtid, GtidPosition, MariaDbGtid};
 use crate::stop::{Reason, StopCode};
 
-/// What one server of the instance says of itself.
+/// The state that one server of the instance reports.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Candidate {
     /// `host:port`, for messages.
     pub address: String,
     pub server_id: u32,
     pub flavour: Flavour,
-    /// It takes writes from those who may not write to a read-only server.
+    /// Whether the server accepts writes from ordinary accounts.
     pub writable: bool,
     /// Server ids that it replicates from natively, or tries to.
     pub replicates_from: Vec<u32>,
@@ -23,29 +23,31 @@ pub struct Candidate {
     pub written: Vec<Gtid>,
 }
 
-/// What was captured last.
+/// The server that was captured last, and the GTIDs that were captured.
 #[derive(Debug, Clone, PartialEq)]
 pub struct LastCaptured {
     pub server_id: u32,
     pub gtids: GtidPosition,
 }
 
-/// The answer; each text is one line.
+/// The result of choosing a primary. Each text is one line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Choice {
     /// Index of the candidate to work with.
     Server(usize),
-    /// None took over yet: ask again.
+    /// No server has taken over yet, so the servers must be asked again.
     Nobody(String),
-    /// A person must see to it.
+    /// An operator must intervene.
     Stop(Reason),
 }
 
 impl Candidate {
-    /// Whether it has all that was captured. Sequence numbers of a domain are not enough: a server that
-    /// lost the end of another's history soon reaches the same numbers by writes of its own. Transactions
-    /// without GTIDs, as MySQL may log them, are found at no other server; MariaDB logs none without, so
-    /// that nothing is all that was captured.
+    /// Whether the server has all captured transactions. Comparing the sequence numbers of a domain is not
+    /// enough, because a server that lacks the end of another's history soon reaches the same numbers with
+    /// its own writes.
+    ///
+    /// MySQL may log transactions without GTIDs, which cannot be found on another server. MariaDB always logs
+    /// GTIDs, so there an empty position means that nothing was captured.
     pub fn holds(&self, captured: &GtidPosition) -> bool {
         if captured.is_empty() {
             return self.flavour == Flavour::MariaDb;
@@ -61,7 +63,7 @@ impl Candidate {
         self.gtids.contains(captured) && (self.written.is_empty() || captured.domains().values().all(wrote))
     }
 
-    /// Why it does not do where it does not hold what was captured.
+    /// The reason for stopping if the server lacks captured transactions.
     pub(super) fn lost(&self, last: &LastCaptured) -> Reason {
         if last.gtids.is_empty() {
             return StopCode::TransactionsLost.because(format!(
@@ -79,11 +81,11 @@ impl Candidate {
     }
 }
 
-/// Chooses among the servers that answered, in the order of the configuration.
+/// Chooses among the servers that replied, in the order of the configuration.
 ///
-/// The one that was captured stays as long as it is the primary, and also afterwards until another one
-/// is: its end may not be captured yet. A writable server that replicates from another of them was not
-/// promoted, it is only open to writes by mistake.
+/// The captured server is kept while it is the primary, and afterwards until another one is, because the end
+/// of its binlog may not be captured yet. A writable server that replicates from another candidate was not
+/// promoted, and is writable only by mistake.
 pub fn choose(last: Option<&LastCaptured>, candidates: &[Candidate]) -> Choice {
     let others = |index: usize| candidates.iter().enumerate().filter(move |(other, _)| *other != index);
     let promoted = |index: usize| {
@@ -112,16 +114,17 @@ pub fn choose(last: Option<&LastCaptured>, candidates: &[Candidate]) -> Choice {
     }
 }
 
-/// Whether another server has taken the place of one, whatever it lacks.
+/// Whether another server has replaced a primary, even if it lacks transactions.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Promotion {
     Of(Candidate),
     None,
-    /// One that may have does not answer.
+    /// A server that may have been promoted does not reply.
     Unknown,
 }
 
-/// `answered`: of so many servers that the instance has. `seen`: the one that was found promoted last, if that is known.
+/// Checks whether the server `old` was replaced. `answered` are those of the instance's `servers` that
+/// replied. `seen` is the server that was last found promoted, if that is known.
 pub fn promotion_over(old: u32, answered: &[Candidate], servers: usize, seen: Option<u32>) -> Promotion {
     let others = || answered.iter().filter(|one| one.server_id != old);
     let is_known = others().count() + 1 >= servers || others().any(|one| Some(one.server_id) == seen);

@@ -1,30 +1,31 @@
-//! What a statement writes beyond the tables that it names: through views, by triggers, and in stored routines.
+//! Finds the tables that a statement writes indirectly, through views, triggers and stored routines.
 //!
-//! Logged as rows, all of that is in the binlog. Logged as a statement, only the server's definitions tell.
+//! If the statement is logged as rows, all those writes are in the binlog. If it is logged as a statement,
+//! they can only be derived from the server's definitions.
 
 use super::classify::{inserted, referenced};
 use super::sql::{SqlToken, SqlTokens};
 use crate::tables::TableName;
 
-/// A name by which a statement may have a [`StoredProgram`] run.
+/// A name through which a statement may run a [`StoredProgram`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ProgramEntry {
-    /// What it writes: a view, or a table that may have triggers.
+    /// A view, or a table that may have triggers, to which the statement writes.
     Written(TableName),
-    /// What it may call; most are keywords, or the server's own functions.
+    /// A routine that the statement may call. Most such names are keywords or built-in functions.
     Called(TableName),
-    /// What it only reads. If that is a view, the view may call functions that write.
+    /// A name that the statement only reads. If it is a view, the view may call functions that write.
     Read(TableName),
 }
 
-/// As the server shows it.
+/// A view, trigger or routine, as the server shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StoredProgram {
-    /// Its query.
+    /// The query of a view.
     View(String),
-    /// Of a trigger, a function or a procedure.
+    /// The body of a trigger, a function or a procedure.
     Body(String),
-    /// It is there, and the account may not read it.
+    /// The program exists, but the account may not read it.
     Hidden,
     /// The account lacks the privilege to list programs of this kind, so there may be one.
     Unlisted,
@@ -44,7 +45,7 @@ impl StoredProgram {
         let schema = &*entry.name().schema;
         let is_written_view = matches!((self, entry), (StoredProgram::View(_), ProgramEntry::Written(_)));
         let (StoredProgram::View(text) | StoredProgram::Body(text)) = self else { return None };
-        // Servers show texts in it without their escapes.
+        // Servers show string literals without their escapes, so unbalanced quotes make the text unreadable.
         if text.matches('\'').count() % 2 == 1 {
             return None;
         }
@@ -91,7 +92,7 @@ pub(crate) fn reads(mut tokens: SqlTokens<'_>, schema: &str) -> Vec<ProgramEntry
     read
 }
 
-/// Every name before a parenthesis, or behind `CALL`.
+/// Every name before a parenthesis, or after `CALL`.
 fn calls(mut tokens: SqlTokens<'_>, schema: &str) -> Vec<ProgramEntry> {
     let mut called = Vec::new();
     while tokens.peek().is_some() {

@@ -1,9 +1,9 @@
-//! Query events: the statements in the binlog.
+//! Parses query events, which hold the SQL statements in the binlog.
 //!
-//! Body: post-header of 13 bytes (thread id 4, seconds of execution 4, length of the schema's name
-//! 1, error code 2, length of the status variables 2), the status variables, the schema and a zero
-//! byte, the statement. MariaDB's compressed query events compress the statement. An execute load query
-//! event has 13 bytes more behind the post-header. Source: MariaDB Knowledge Base, "QUERY_EVENT",
+//! The body starts with a post-header of 13 bytes: thread id (4), seconds of execution (4), length of the
+//! schema name (1), error code (2), and length of the status variables (2). The status variables, the schema,
+//! a zero byte and the statement follow. MariaDB's compressed query events compress the statement. An execute
+//! load query event has 13 more bytes after the post-header. Source: MariaDB Knowledge Base, "QUERY_EVENT",
 //! "EXECUTE_LOAD_QUERY_EVENT".
 
 use std::borrow::Cow;
@@ -22,9 +22,9 @@ use crate::cursor::Malformed;
 pub struct Query<'a> {
     /// Error code that the statement ended with; 0: none.
     pub error_code: u16,
-    /// Empty: none was chosen.
+    /// The default schema, or empty if the session had none.
     pub schema: Cow<'a, str>,
-    /// From the client's character set; what cannot be read there is replaced.
+    /// The statement, decoded from the client's character set. Invalid bytes are replaced.
     pub statement: Cow<'a, str>,
     pub settings: SessionSettings,
 }

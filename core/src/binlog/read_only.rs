@@ -1,4 +1,5 @@
-//! Which read-only server is the primary of its instance nevertheless.
+//! Decides when a read-only server still counts as the primary of its instance: after a switchover has fenced
+//! it, or if it was the last primary and no other server was promoted.
 
 use super::primary::{Candidate, Choice, choose};
 

@@ -1,20 +1,21 @@
-//! Where other sites go on reading an instance.
+//! Detects lost history from the positions at which other sites resume reading an instance.
 //!
-//! A site that has lost its database and its nodes' disks together, or the end of both, misses nothing by itself. Only its
-//! readers still know: they stand at places that its binlog does not have. Served as usual, they would be sent nothing until
-//! it had grown to there.
+//! If a site loses the same transactions from its database and from its nodes' disks, nothing at that site
+//! shows the loss. Only its readers reveal it, because they are at positions that the binlog does not have.
+//! Without this check, they would be sent nothing until the binlog had grown that far.
 
 use std::collections::BTreeMap;
 
 use super::primary::Candidate;
 use crate::scn::{LogPosition, Scn};
 
-/// Those that were not looked up yet: of each binlog file the furthest.
+/// The reader positions that have not been checked yet. Only the furthest one in each binlog file is kept.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReaderPlaces(BTreeMap<(u32, u32), Scn>);
 
 impl ReaderPlaces {
-    /// A reader has everything up to `place`. An epoch that none can follow is no reader's.
+    /// Records that a reader has everything up to `place`. The last possible epoch is ignored, because no
+    /// epoch could follow it.
     pub fn note(&mut self, place: Scn) {
         if place.epoch < Scn::EPOCH_MAX {
             let furthest = self.0.entry((place.epoch, place.log_index)).or_default();
@@ -22,18 +23,19 @@ impl ReaderPlaces {
         }
     }
 
-    /// These were found. Those that came since stay.
+    /// Removes the positions that were checked. Those that were added since then stay.
     pub fn forget(&mut self, found: &ReaderPlaces) {
         self.0.retain(|file, place| found.0.get(file) != Some(place));
     }
 
-    /// 0: there is no place.
+    /// Returns 0 if there are no positions.
     pub fn newest_epoch(&self) -> u32 {
         self.0.last_key_value().map_or(0, |((epoch, _), _)| *epoch)
     }
 
-    /// A place that the history lacks whose newest epoch is this, at a server whose files end so, the oldest first. Earlier
-    /// epochs and purged files say nothing, nor does a file that cannot be opened, which is listed with 0.
+    /// Returns a position that the history lacks. `epoch` is the history's newest epoch, and `ends` are the
+    /// ends of the server's files, oldest first. Earlier epochs and purged files prove nothing. Nor does a
+    /// file that cannot be opened, which is listed with size 0.
     pub fn beyond(&self, epoch: u32, ends: &[LogPosition]) -> Option<Scn> {
         let is_lacking = |place: &Scn| match ends.iter().find(|end| end.log_index == place.log_index) {
             Some(end) => (1..place.log_pos).contains(&end.log_pos),
@@ -46,8 +48,8 @@ impl ReaderPlaces {
     }
 }
 
-/// Whether a capture of this server in this epoch is the instance's present one. The readers of an outdated one are beyond it
-/// with every right: they have gone on with another node's.
+/// Whether a capture of this server in this epoch is still the instance's current one. Readers may
+/// legitimately be ahead of an outdated capture, because they have continued with another node.
 pub fn is_present_capture(server_id: u32, epoch: u32, primary: &Candidate, stored_epoch: u32) -> bool {
     primary.writable && primary.server_id == server_id && stored_epoch <= epoch
 }

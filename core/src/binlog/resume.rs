@@ -1,5 +1,6 @@
-//! Where capture goes on after a start or a lost connection: a pure decision over what was captured
-//! and who answers behind the address now.
+//! Decides where capture resumes after a restart or a lost connection. It compares what was captured with the
+//! server that now answers at the instance's address. The result is a file position, a GTID position in a new
+//! epoch, or a stop because transactions were lost.
 
 use std::borrow::Borrow;
 
@@ -23,12 +24,12 @@ pub struct CapturedServer {
 }
 
 impl CapturedServer {
-    /// The one that the schema history names last; None: it names none yet.
+    /// The last server in the catalog, if there is one.
     pub fn newest_of(catalog: &[impl Borrow<CatalogEntry>]) -> Option<CapturedServer> {
         CapturedServer::all_of(catalog).next()
     }
 
-    /// All that it names, the newest first.
+    /// All servers in the catalog, newest first.
     pub fn all_of(catalog: &[impl Borrow<CatalogEntry>]) -> impl Iterator<Item = CapturedServer> {
         catalog.iter().rev().map(Borrow::borrow).filter_map(|entry| match &entry.what {
             CatalogItem::Server { server_id, log_base } => Some(CapturedServer {
@@ -40,25 +41,25 @@ impl CapturedServer {
         })
     }
 
-    /// File and position from which the history after this SCN can be read again; None: it was captured
-    /// from an older server of the instance, whose positions say nothing any more.
+    /// The file and position from which the history after this SCN can be read again. Returns `None` if it
+    /// was captured from an earlier server of the instance, whose positions no longer apply.
     pub fn place_after(&self, after: Scn) -> Option<(String, u64)> {
         (after.epoch == self.epoch && after.log_index > 0)
             .then(|| (log_name(&self.log_base, after.log_index), after.log_pos))
     }
 
-    /// Whether it is the server that answers, and its files, which end at `ends`, have this place.
+    /// Whether this is the server that now answers, and its files, which end at `ends`, contain the SCN.
     pub fn still_has(&self, scn: Scn, answering: u32, ends: &[LogPosition]) -> bool {
         let reaches = |end: &LogPosition| end.log_index == scn.log_index && end.log_pos >= scn.log_pos;
         (self.server_id, self.epoch) == (answering, scn.epoch) && ends.iter().any(reaches)
     }
 }
 
-/// Where the newest epoch of an instance's history begins: what the instance itself says.
+/// Where the newest epoch of an instance begins, as recorded in the instance itself.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Begun {
     pub server: CapturedServer,
-    /// File number 0: after `gtids`, wherever that is in the files.
+    /// A file number of 0 means that the epoch begins after `gtids`, wherever that is in the files.
     pub scn: Scn,
     pub gtids: GtidPosition,
     pub earlier: EarlierEpochs,
@@ -69,11 +70,11 @@ pub struct Begun {
 pub struct BufferedHistory {
     /// End of the newest transaction that the buffer holds.
     pub scn: Scn,
-    /// Whom the node went on from last; None: its schema history names nobody.
+    /// The server from which the node last captured, or `None` if its catalog has no server.
     pub server: Option<CapturedServer>,
-    /// GTIDs up to `scn`, and of what passed since without a frame.
+    /// The GTIDs up to `scn`, and those of later transactions that left no frame.
     pub gtids: GtidPosition,
-    /// Of the newest transaction in the buffer, if it has one.
+    /// The GTID of the newest transaction in the buffer, if it has one.
     pub newest: Option<Gtid>,
 }
 
@@ -83,9 +84,10 @@ impl BufferedHistory {
         self.server.as_ref().map_or(0, |known| known.epoch).max(self.scn.epoch)
     }
 
-    /// Whether it has something that a reader in this later epoch may have yet to get.
+    /// Whether the buffer has transactions that a reader in this later epoch may still lack.
     fn is_beyond(&self, later: &Beginning) -> bool {
-        // A first copy has no frame that would tell, only the versions of all before it.
+        // A node with only a copied ledger has no frame to show this, just the versions of everything before
+        // the copy.
         let missed_it = self.server.as_ref().is_none_or(|known| known.epoch < later.epoch);
         let by_copy = missed_it && !later.gtids.contains(&self.gtids);
         self.newest.as_ref().map_or(by_copy, |newest| !later.gtids.has(newest))
@@ -95,30 +97,31 @@ impl BufferedHistory {
 /// What was captured so far.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CaptureProgress {
-    /// End of the newest transaction that the buffer holds, or where history begins. Of an older epoch
-    /// than the server's where nothing of that server was captured yet, or with file number 0: only `gtids` say where it begins.
+    /// The end of the newest transaction in the buffer, or the start of the history. If nothing was captured
+    /// from `server` yet, it has an older epoch or the file number 0, and only `gtids` give the position.
     pub scn: Scn,
-    /// Whom capture went on from last, here or at another node.
+    /// The server from which capture last ran, on this or another node.
     pub server: CapturedServer,
     /// GTIDs up to `scn`.
     pub gtids: GtidPosition,
-    /// What was captured before the epoch of `server` began: by another node, maybe, that had come further.
+    /// The GTIDs that were captured before the epoch of `server` began, possibly by another node that was
+    /// further ahead.
     pub begun: GtidPosition,
-    /// Of the epochs behind the buffer's, the one that began furthest before its end.
+    /// Among the epochs after the buffer's, the one that began furthest before the buffer's end.
     pub overtaken_by: Option<Beginning>,
-    /// An epoch behind the buffer's that was begun anew behind a gap.
+    /// An epoch after the buffer's that began with a resynchronization after a gap.
     pub gap_end: Option<u32>,
     /// An epoch that this node missed and whose beginning the instance does not record.
     pub unrecorded: Option<u32>,
-    /// Of the server's kind; None: nothing was captured yet.
+    /// The flavour of the captured server, or `None` if nothing was captured yet.
     pub flavour: Option<Flavour>,
-    /// The server was seen to lack some of it.
+    /// Whether the server was found to lack captured transactions.
     pub lost: bool,
 }
 
 impl CaptureProgress {
-    /// Puts together what the node holds and what the instance says. A node that was away while capture moved
-    /// to another server knows nothing of the epochs since.
+    /// Combines the node's buffer with the instance's record. A node that was down while capture moved to
+    /// another server does not know the later epochs.
     pub fn new(begun: Begun, held: Option<BufferedHistory>, flavour: Option<Flavour>) -> CaptureProgress {
         let Begun { server, scn: beginning, gtids: start, earlier } = begun;
         let newest =
@@ -135,7 +138,7 @@ impl CaptureProgress {
             None => (beginning, server, start.clone()),
             Some(BufferedHistory { scn, gtids, .. }) if scn.epoch < server.epoch => (scn, server, gtids),
             Some(BufferedHistory { scn, server: known, gtids, .. }) => {
-                // What the checkpoint does not say any more, if it was lost.
+                // Add the GTIDs from before the epoch, in case the checkpoint that had them was lost.
                 let mut all = if scn.epoch == server.epoch { start.clone() } else { GtidPosition::default() };
                 all.follow(&gtids);
                 (scn, known.unwrap_or(server), all)
@@ -155,8 +158,9 @@ impl CaptureProgress {
     }
 }
 
-/// Before when a node that holds no frame cannot know versions. Its instance's newest epoch began behind `begun`, when they had come
-/// to `versions_to`. A node that had `reached` that place knows them, also if none of that left a frame.
+/// The horizon for a node that holds no frames, before which it cannot know any versions. The instance's
+/// newest epoch began after the GTIDs `begun`, when versions had reached `versions_to`. A node that had
+/// `reached` those GTIDs needs no horizon, even if they left no frame.
 pub fn horizon_without_frames(
     begun: &GtidPosition,
     versions_to: Micros,
@@ -166,38 +170,42 @@ pub fn horizon_without_frames(
     (versions_to > Micros::ZERO && !had_come).then(|| versions_to.plus(1))
 }
 
-/// Who answers now.
+/// The server that now answers at the instance's address.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Answering {
     pub server: Candidate,
     /// Binlog file being written, and the position in it.
     pub file: String,
     pub position: u64,
-    /// Where each of its binlog files ends, the oldest first; empty: not known. Asked for after all the rest.
+    /// Where each of its binlog files ends, oldest first, or empty if that is unknown. This is queried after
+    /// the other fields.
     pub ends: Vec<LogPosition>,
 }
 
-/// How to go on.
+/// How capture resumes.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Resume {
-    /// The same server: at this place of its binlog.
+    /// Resume on the same server, at this position of its binlog.
     At { file: String, position: u64 },
-    /// Another server that has all that was captured, or the same one where no file has the place any more, or
-    /// where capture had moved to it and got no further: after the GTIDs, in this epoch.
+    /// Resume after these GTIDs, in this epoch. This applies to another server that has everything that was
+    /// captured. It also applies to the same server if the position's file was purged, or if nothing was
+    /// captured since the switch to it.
     After { gtids: GtidPosition, epoch: u32, log_base: String },
-    /// What is held is not the beginning of the instance's history any more: another node, which had not come
-    /// as far, went on from before its end. It is to be set back `to` there, as reading those transactions again would
+    /// The buffer is no longer a prefix of the instance's history, because another node continued from an
+    /// earlier position. The node must be rewound `to` that position, or rereading those transactions would
     /// give them other versions.
     SetBack { to: GtidPosition, reason: Reason },
-    /// What is held ends before an epoch whose beginning is not recorded, or before a gap that another process has skipped. Its GTIDs may name other transactions by now, so
-    /// that nothing would show the gap: only a node that has the new history can go on, or an operator.
+    /// The buffer ends before an epoch whose start is not recorded, or before a gap that another process has
+    /// skipped. Its GTIDs may identify other transactions by now, which would hide the gap. Only a node with
+    /// the new history, or an operator, can continue.
     BeforeGap(Reason),
-    /// Changes were lost; a person must see to it. One line: what and what to do.
+    /// Changes were lost, and an operator must intervene.
     Stop(Reason),
-    /// The same, and the captured server itself lost them. It is to be remembered: once it has written as
-    /// much again, nothing else shows it. If it is not `certain` it is to be looked for again after a while:
-    /// MySQL lists a transaction when it has committed, and that may be long after its dumps had it, where
-    /// it waits for the word of a semi-synchronous replica.
+    /// The captured server itself lost changes. This must be remembered, because nothing shows it once the
+    /// server has written as much again.
+    ///
+    /// If the loss is not `certain`, it is checked again after a while. MySQL lists a GTID only at the
+    /// commit, which can be long after a dump received it if the server waits for a semi-synchronous replica.
     Lost { reason: Reason, certain: bool },
 }
 
@@ -209,7 +217,7 @@ pub fn captured_flavour(catalog: &[impl Borrow<CatalogEntry>]) -> Option<Flavour
     })
 }
 
-/// Decides how capture goes on.
+/// Decides how capture resumes.
 pub fn resume(captured: &CaptureProgress, answering: &Answering) -> Resume {
     match by_what_it_says(captured, answering) {
         Resume::At { .. } | Resume::After { .. }
@@ -253,8 +261,8 @@ fn by_what_it_says(captured: &CaptureProgress, answering: &Answering) -> Resume 
     let Some((log_base, log_index)) = split_log_name(&answering.file) else {
         return Resume::Stop(unnumbered_file(&answering.file));
     };
-    // The switch to this server was noted, and nothing came since, or not to this node: `scn` is a place in
-    // another server's files, or none.
+    // The server has changed, or this node has captured nothing since the switch to it. `scn` is then not a
+    // position in this server's files.
     if answering.server.server_id != captured.server.server_id
         || captured.scn.epoch < captured.server.epoch
         || captured.scn.log_index == 0
@@ -270,8 +278,9 @@ fn by_what_it_says(captured: &CaptureProgress, answering: &Answering) -> Resume 
         ));
         return Resume::Lost { reason, certain: true };
     }
-    // After a crash the server goes on in a new file, and gives the GTIDs that it lost to other transactions. Only
-    // the length of the old file shows it, and only until that is purged. One that cannot be opened is listed with 0.
+    // After a crash, the server continues in a new file and reuses the GTIDs that it lost. Only the length of
+    // the old file shows that, and only until it is purged. A file that cannot be opened is listed with
+    // size 0.
     let is_cut = |end: &&LogPosition| {
         end.log_index == captured.scn.log_index
             && end.log_index < log_index
@@ -297,7 +306,8 @@ fn by_what_it_says(captured: &CaptureProgress, answering: &Answering) -> Resume 
         ));
         return Resume::Lost { reason, certain: lists_at_once(&answering.server) };
     }
-    // What is purged may all have been captured, and the GTIDs tell: the server refuses them where it was not.
+    // The purged files may have been captured completely. The GTIDs decide that, because the server refuses
+    // the dump if any are missing.
     let is_purged = answering.ends.first().is_some_and(|oldest| oldest.log_index > captured.scn.log_index);
     if is_purged && !captured.gtids.is_empty() {
         let (gtids, epoch) = (captured.gtids.clone(), captured.server.epoch);
@@ -306,7 +316,7 @@ fn by_what_it_says(captured: &CaptureProgress, answering: &Answering) -> Resume 
     Resume::At { file: log_name(log_base, captured.scn.log_index), position: captured.scn.log_pos }
 }
 
-/// On a server whose files are others, the place is known by GTID alone.
+/// Resumes on a server with different binlog files, where only GTIDs identify the position.
 fn by_gtid(captured: &CaptureProgress, answering: &Candidate, log_base: &str) -> Resume {
     let is_server = answering.server_id == captured.server.server_id;
     if !answering.holds(&captured.gtids) {
@@ -324,14 +334,14 @@ fn by_gtid(captured: &CaptureProgress, answering: &Candidate, log_base: &str) ->
         ));
         return Resume::SetBack { to: gtids.clone(), reason };
     }
-    // What a node lacks from before an epoch comes behind all readers that have got into that one, or they
-    // would never see it.
+    // Transactions that this node lacks from before the epoch need a new epoch. Otherwise readers that are
+    // already in this epoch would never see them.
     let continues = is_server && captured.gtids.contains(&captured.begun);
     let epoch = captured.server.epoch + u32::from(!continues);
     Resume::After { gtids: captured.gtids.clone(), epoch, log_base: log_base.to_owned() }
 }
 
-/// Whether the server's GTIDs are never behind what its dumps had.
+/// Whether the server lists a GTID no later than its dumps send it.
 fn lists_at_once(server: &Candidate) -> bool {
     server.flavour == Flavour::MariaDb
 }

@@ -1,3 +1,5 @@
+//! Tests of where capture resumes after restarts, failovers and lost transactions.
+
 use super::*;
 use crate::stop::{Reason, StopCode};
 
@@ -20,7 +22,7 @@ fn captured() -> CaptureProgress {
     }
 }
 
-/// Of server 11 up to this transaction, in epoch 1.
+/// The history of server 11 up to this transaction, in epoch 1.
 fn held(newest: u64) -> BufferedHistory {
     let gtid = format!("11-11-{newest}");
     BufferedHistory {
@@ -44,7 +46,7 @@ fn begun_behind(earlier: &str) -> Begun {
     Begun { earlier: earlier.parse().expect("beginnings"), ..begun(4, 12) }
 }
 
-/// How a node goes on that holds this much, and finds server `server_id` where others captured up to 300.
+/// How a node with this buffer resumes at server `server_id`, where other nodes captured up to 300.
 fn returns(held: Option<BufferedHistory>, begun: Begun, server_id: u32) -> Resume {
     let captured = CaptureProgress::new(begun, held, Some(Flavour::MariaDb));
     let server = server(server_id, "11-12-300");
@@ -64,8 +66,8 @@ fn a_node_that_missed_a_switch_captures_what_it_lacks_in_an_epoch_of_its_own() {
     assert_eq!(returns(Some(held(50)), begun(2, 12), 13), after("11-11-50", 3), "and now a third");
 }
 
-/// The server lost transactions 48 to 50, and gave their GTIDs to others. The process that began anew died before it, or a
-/// follower, had replaced what was held.
+/// The server lost transactions 48 to 50, and reused their GTIDs. The process that resynchronized died before
+/// it, or a follower, had replaced its buffer.
 #[test]
 fn a_node_that_missed_the_beginning_anew_does_not_go_on_by_its_gtids() {
     let anew = || Begun { scn: Scn::of_transaction(2, 9, 4_000), ..begun(2, 11) };
@@ -104,7 +106,8 @@ fn so_is_one_that_has_only_a_first_copy_of_more() {
     assert_eq!(returns(Some(went_on_itself), begun(2, 12), 12), after("11-11-120", 2));
 }
 
-/// A reader stood in epoch 2 at transaction 30, was served from behind 50, and never got what lay between.
+/// A reader was in epoch 2 at transaction 30. It was served from after 50, and never got the transactions in
+/// between.
 #[test]
 fn a_node_is_set_back_to_the_earliest_beginning_of_all_epochs_that_it_missed() {
     let set_back_to = |held, earlier| match returns(Some(held), begun_behind(earlier), 12) {

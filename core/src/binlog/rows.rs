@@ -1,9 +1,9 @@
-//! Rows events: which rows of a table were written, changed and deleted.
+//! Parses rows events, which hold the inserted, updated and deleted rows of one table.
 //!
-//! Body: post-header (table id 6 bytes, flags 2; v2: 2 bytes of length of the extra data, counting
-//! themselves, and that data), the number of columns (packed), a bitmap of the columns present in
-//! the images (updates: one before and one after), then the images; an update's come in pairs.
-//! MariaDB's compressed rows events compress what follows the bitmaps.
+//! The body starts with a post-header: the table id (6 bytes) and flags (2). Version 2 adds the length of the
+//! extra data (2 bytes, including themselves) and that data. Then come the number of columns (packed), a
+//! bitmap of the columns in the images, and the images. An update has two bitmaps, and pairs of before and
+//! after images. MariaDB's compressed rows events compress everything after the bitmaps.
 //!
 //! Source: MariaDB Knowledge Base, "Rows_event_v1", "Compressed row events".
 
@@ -28,7 +28,7 @@ pub const COMPLETE_ROWS: u16 = 0x8;
 /// Longest content that a compressed event is unpacked to: the greatest `max_allowed_packet`.
 const UNPACKED_BYTES_MAX: u64 = 1 << 30;
 
-/// Why a rows event was not understood. Stop.
+/// Why a rows event cannot be read. Capture must stop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RowsError {
     #[error(transparent)]
@@ -71,7 +71,7 @@ pub struct RowImages {
 }
 
 impl RowImages {
-    /// What becomes of the row; None: there is no image.
+    /// The kind of change, or `None` if there is no image.
     pub const fn kind(&self) -> Option<RowsKind> {
         match (&self.before, &self.after) {
             (None, Some(_)) => Some(RowsKind::Write),
@@ -115,7 +115,7 @@ pub const fn unpacked_type(kind: EventType) -> Option<EventType> {
     })
 }
 
-/// What can be said of a rows event of any type, whatever its images have.
+/// The fields that can be read from a rows event of any type, whatever columns its images have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct StatementPart {
     pub(super) table_id: u64,
@@ -140,11 +140,11 @@ impl<'a> RowsEvent<'a> {
         Ok(rows)
     }
 
-    /// Reads one whose images may lack columns; with the bitmaps of those that are there, of the first and of the second
-    /// image of each row. They are the same where a row has one.
+    /// Parses an event whose images may lack columns. It also returns the column bitmaps of each row's first
+    /// and second image, which are equal if rows have only one image.
     ///
     /// # Errors
-    /// It ends early, or is another event.
+    /// The event is truncated, or is of another type.
     pub(super) fn parse_any(
         event: &'a [u8],
         format: &Format,
@@ -297,7 +297,7 @@ pub(super) fn unpacked(event: &[u8], plain: EventType, kept: usize) -> Result<Ve
     }
     let mut out = event[..kept].to_vec();
     let packed = flate2::read::ZlibDecoder::new(cursor.rest());
-    // One byte more than declared is read, so that too much is told from just enough.
+    // Read one byte more than was declared, to detect excess data.
     let read = packed.take(declared + 1).read_to_end(&mut out);
     if read.map_err(|_| RowsError::Unpack { declared })? as u64 != declared {
         return Err(RowsError::Unpack { declared });

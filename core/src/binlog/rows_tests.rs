@@ -1,3 +1,5 @@
+//! Tests of parsing rows events, including compressed ones.
+
 use std::io::Write;
 
 use proptest::prelude::*;

@@ -1,7 +1,8 @@
-//! Savepoints of a transaction that is being read.
+//! Tracks the savepoints of a transaction that is being read, so that rolled-back rows can be dropped.
 //!
-//! MariaDB takes what is rolled back out of its binlog, unless the transaction also did what cannot be, such as a write to
-//! a table without transactions. Then it logs the rows, and `ROLLBACK TO` behind them.
+//! MariaDB normally removes rolled-back rows from its binlog. It cannot do so if the transaction also did
+//! something irreversible, such as a write to a non-transactional table. It then logs the rows, followed by
+//! `ROLLBACK TO`.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -10,7 +11,8 @@ use bytes::Bytes;
 use hashbrown::HashMap;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Most that are remembered, in about 70 MiB. Their release is not logged, and frameworks set one for each row that they save.
+/// The maximum number of savepoints that are remembered, which takes about 70 MiB. Their release is not
+/// logged, and some frameworks set one for each row that they save.
 const SAVEPOINTS_MAX: usize = 1 << 20;
 
 /// A place between two events of a transaction.
@@ -73,18 +75,19 @@ fn hash(name: &str) -> u64 {
     xxh3_64(name.to_uppercase().as_bytes())
 }
 
-/// What was rolled back of chunks that had been handed out already. The ranges rise, and each ends where a chunk begins.
+/// The rolled-back ranges of chunks that were already emitted. The ranges are ascending, and each ends at the
+/// start of a chunk.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RolledBack(Vec<Range<ChunkOffset>>);
 
 impl RolledBack {
-    /// Everything from there on, of the `chunks` that there are so far.
+    /// Marks everything from `from` to the end of the `chunks` so far as rolled back.
     pub(super) fn add(&mut self, from: ChunkOffset, chunks: u32) {
         self.0.truncate(self.0.partition_point(|earlier| earlier.start < from));
         self.0.push(from..ChunkOffset { chunk: chunks, bytes: 0 });
     }
 
-    /// What counts of the chunk with this index.
+    /// The part of this chunk that was not rolled back.
     pub fn rest_of(&self, chunk: u32, mut events: Bytes) -> Bytes {
         let next = self.0.partition_point(|range| range.end.chunk <= chunk);
         if let Some(Range { start, .. }) = self.0.get(next).filter(|range| range.start.chunk <= chunk) {

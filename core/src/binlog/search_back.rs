@@ -1,5 +1,5 @@
-//! Which binlog files are read again to find the rows of an XA transaction that was prepared before the
-//! place where the dump began.
+//! Chooses which binlog files to read again, to find the rows of an XA transaction that was prepared before
+//! the dump began.
 
 /// Goes back file by file, in steps that double, so that the whole search reads little more than what
 /// lies between the two places. Each attempt reads from the beginning of its file up to the commit.
@@ -20,12 +20,12 @@ impl SearchBack {
         SearchBack { candidate, reached: None, floor: 1, step: 1 }
     }
 
-    /// Number of the file to begin at; None: there is no older one.
+    /// The number of the file to start at, or `None` if there is no older file.
     pub fn candidate(&self) -> Option<u32> {
         self.candidate
     }
 
-    /// The candidate and the files behind it were read in vain.
+    /// Reports that the rows are not in the candidate or any later file.
     pub fn not_found(&mut self) {
         self.reached = self.candidate;
         self.go_back();

@@ -62,7 +62,7 @@ pub fn sql_mode_bits(modes: &str) -> Option<u64> {
         .try_fold(0, |all: u64, mode| Some(all | (1_u64 << bit(mode)?)))
 }
 
-/// What decides what a statement does, beside its text.
+/// The session state that affects what a statement does.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SessionSettings {
     pub flavour: Flavour,
@@ -70,10 +70,10 @@ pub struct SessionSettings {
     pub time: Micros,
     pub sql_mode: u64,
     pub checks_foreign_keys: bool,
-    /// None: the statement does not hang on it.
+    /// `None` if the statement does not depend on this setting.
     pub explicit_timestamp_defaults: Option<bool>,
     pub collations: Option<SessionCollations>,
-    /// None: the statement did not come to use it, with the rows that it found.
+    /// `None` if the statement did not use the time zone on the rows that it found.
     pub time_zone: Option<String>,
     pub auto_increment_increment: u16,
     pub auto_increment_offset: u16,
@@ -89,7 +89,7 @@ pub struct SessionSettings {
     pub default_collations: Vec<u16>,
     /// User and host of the account that ran it. None: the statement did not use `CURRENT_USER`.
     pub invoker: Option<(String, String)>,
-    /// Not from the binlog: what Weft sets besides when it runs the statement.
+    /// Further variables that Weft sets when it runs the statement. They do not come from the binlog.
     pub added: Vec<SessionVariable>,
 }
 
@@ -103,7 +103,7 @@ pub struct SessionVariable {
     pub is_required: bool,
 }
 
-/// By their ids.
+/// The collation ids of a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SessionCollations {
     pub client: u16,
@@ -112,7 +112,7 @@ pub struct SessionCollations {
 }
 
 impl SessionSettings {
-    /// Of a session that set nothing.
+    /// The settings of a session that changed nothing.
     pub fn plain(flavour: Flavour, time: Micros) -> SessionSettings {
         SessionSettings {
             flavour,
@@ -237,7 +237,7 @@ impl SessionSettings {
         required.chain(optional).chain(self.added.iter().cloned()).collect()
     }
 
-    /// As a server of this flavour takes it.
+    /// The `sql_mode` bits for a server of this flavour.
     pub fn sql_mode_at(&self, target: Flavour) -> u64 {
         if target == self.flavour { self.sql_mode } else { self.sql_mode & COMMON_MODES }
     }
@@ -255,7 +255,7 @@ impl SessionSettings {
 
 /// Bytes of the value that `rest` begins with; None: the code is not known, or the value is cut off.
 fn length(code: u8, rest: &[u8]) -> Option<usize> {
-    /// In the place of the number of schemas that a statement touched, where there are too many to be named.
+    /// This value replaces the number of schemas that a statement touched, if there are too many to list.
     const TOO_MANY_SCHEMAS: u8 = 254;
     let counted = |at: usize| rest.get(at).map(|count| usize::from(*count) + 1);
     Some(match code {

@@ -1,10 +1,12 @@
-//! What a server says of a table, for what the binlog leaves out, brought to the columns of a table map: the server
-//! speaks of now, and the event may be older than the last ALTER.
+//! A table's definition as the server reports it, which supplies what the binlog omits. The server reports
+//! the current definition, but an event may be older than the last ALTER. The definition is therefore matched
+//! to the event's columns by name.
 
 use crate::catalog::index::{IndexPart, IndexParts};
 use crate::catalog::{ForeignKey, TableVersion, UniqueKey, is_same_column};
 
-/// What the server says of a table. The fields are those of [`Column`](crate::catalog::Column) and [`TableVersion`].
+/// A table's definition as the server reports it. The fields are those of [`Column`](crate::catalog::Column)
+/// and [`TableVersion`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TableShape {
     pub columns: Vec<ColumnShape>,
@@ -17,7 +19,7 @@ pub struct TableShape {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ColumnShape {
     pub name: String,
-    /// Empty: not known.
+    /// Empty if the type is unknown.
     pub column_type: String,
     /// Collation id; 63 for binary strings, 0 if not a character column.
     pub collation: u16,
@@ -27,8 +29,8 @@ pub struct ColumnShape {
 }
 
 impl TableShape {
-    /// The shape of the columns with these names, in their order, and the keys over them. Without names it is the shape
-    /// itself, if it has so many columns; else None.
+    /// Returns the columns with these names, in this order, and the keys on them. If `names` is empty, it
+    /// returns the whole definition, provided that it has `count` columns.
     pub(super) fn of_columns(&self, names: &[String], count: usize) -> Option<TableShape> {
         let keyed = self.foreign_keys.iter().flat_map(|key| &key.columns).chain(&self.primary_key);
         let mut keyed = keyed.copied().chain(self.unique_keys.iter().flat_map(UniqueKey::part_columns));
@@ -48,7 +50,7 @@ impl TableShape {
             let place = names.iter().position(|one| is_same_column(one, name));
             place.and_then(|place| u16::try_from(place).ok())
         };
-        // None: a column of the key was not there yet, or had another name.
+        // This gives `None` if a column of the key did not exist yet, or had another name.
         let key = |columns: &[u16]| columns.iter().map(place).collect::<Option<Vec<u16>>>();
         let unique = |one: &UniqueKey| {
             let parts =

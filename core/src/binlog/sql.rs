@@ -1,4 +1,5 @@
-//! Just enough of SQL's lexical rules to tell what a statement in the binlog is about.
+//! A minimal SQL lexer. It knows just enough of the rules for names, strings and comments to find out what a
+//! statement in the binlog does.
 
 mod words;
 
@@ -50,7 +51,7 @@ pub(crate) struct SqlTokens<'a> {
     flavour: Flavour,
 }
 
-/// A token, and where it stands in its statement, in bytes.
+/// A token, and its byte range in the statement.
 pub(crate) type PlacedToken = (SqlToken, Range<usize>);
 
 /// All tokens of a statement.
@@ -73,7 +74,8 @@ impl Unread<'_> {
         self.next_if(|next| *next == wanted)
     }
 
-    /// Behind a dash. Two of them before anything but a space are two signs.
+    /// Called after a dash. Two dashes begin a comment only before white space, and are otherwise two minus
+    /// signs.
     fn begins_comment(&self) -> bool {
         let is_space = |next: char| next.is_ascii_control() || next == ' ';
         self.0.strip_prefix('-').is_some_and(|rest| rest.chars().next().is_none_or(is_space))
@@ -100,7 +102,7 @@ impl<'a> SqlTokens<'a> {
         }
     }
 
-    /// As the session read it that ran it.
+    /// Splits the statement as the session that ran it did.
     pub(crate) fn of_session(statement: &'a str, settings: &SessionSettings) -> SqlTokens<'a> {
         SqlTokens {
             escapes: settings.escapes(),
@@ -166,7 +168,7 @@ impl<'a> SqlTokens<'a> {
         Some(name)
     }
 
-    /// A table name, `schema` where it does not say its own.
+    /// Reads a table name. An unqualified name belongs to `schema`.
     pub(crate) fn table(&mut self, schema: &str) -> Option<TableName> {
         // MariaDB takes `.t` for `t`, as ODBC writes it.
         self.accept_mark('.');
@@ -207,7 +209,7 @@ impl<'a> SqlTokens<'a> {
         self.chars.by_ref().find(|&c| c == '\n');
     }
 
-    /// Skips a comment, or over the head of one whose content is run: `/*!50003`, `/*M!100100`.
+    /// Skips a comment. Of an executable comment, it skips only the start: `/*!50003` or `/*M!100100`.
     fn comment(&mut self) {
         let maria = self.flavour == Flavour::MariaDb && self.chars.next_if_eq('M').is_some();
         if self.chars.next_if_eq('!').is_some() {

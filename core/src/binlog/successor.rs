@@ -1,5 +1,5 @@
-//! An operator names the server that an instance is to be served by: whether it can be, as a pure decision over what
-//! was captured and what the servers say of themselves.
+//! Checks whether the server that an operator has named can become an instance's primary without losing
+//! transactions. The decision uses only what was captured and what the servers report.
 
 use super::primary::{Candidate, LastCaptured};
 use crate::flavour::Flavour;
@@ -8,15 +8,15 @@ use crate::flavour::Flavour;
 #[derive(Debug, Clone, PartialEq)]
 pub struct CapturedHistory {
     pub last: LastCaptured,
-    /// None: nothing was captured yet.
+    /// `None` if nothing was captured yet.
     pub flavour: Option<Flavour>,
 }
 
-/// Says which of the instance's other servers that answered stay with it as replicas, by index: all, or there is a
-/// reason against the new one. `captured` is None where no channel reads from the instance.
+/// Checks the `new` server, and returns the indexes of the `others` that remain as its replicas, which is all
+/// of them except `new` itself. `captured` is `None` if no channel reads from the instance.
 ///
 /// # Errors
-/// Why the server cannot take over, and what to do; one line.
+/// One line that says why the server cannot take over, and what to do.
 pub fn succeed(
     captured: Option<&CapturedHistory>,
     new: &Candidate,
@@ -56,7 +56,7 @@ pub fn succeed(
                 other.address
             ));
         }
-        // What it has from the new one is there, whatever it says of that.
+        // A replica of the new server cannot be ahead of it, whatever GTIDs it reports.
         if !other.replicates_from.contains(&new.server_id) && !new.holds(&other.gtids) {
             return Err(format!(
                 "{address} lacks transactions of {}: its GTIDs '{}' do not contain '{}'; let it replicate \

@@ -1,12 +1,12 @@
-//! Table map events: which table the rows events behind it are about, and its shape.
+//! Parses table map events, which give the name and the column types of the table for the rows events that
+//! follow.
 //!
-//! Body: post-header of 8 bytes (table id 6, flags 2; 6 bytes with a table id of 4 in old formats),
-//! then schema and table name (length byte, text, zero byte), the number of columns (packed), their
-//! type bytes, the type metadata (packed length), a bitmap of nullable columns, and with
-//! `binlog_row_metadata` the fields that [`metadata`](super::metadata) reads.
+//! The body starts with a post-header of 8 bytes: the table id (6) and flags (2). Old formats have a table id
+//! of 4 bytes. Then come the schema and table names (length byte, text, zero byte), the number of columns
+//! (packed), their type bytes, the type metadata (with a packed length), and a bitmap of nullable columns.
+//! With `binlog_row_metadata`, the fields that [`metadata`](super::metadata) reads follow.
 //!
-//! Source: MariaDB Knowledge Base, "TABLE_MAP_EVENT"; MySQL source documentation,
-//! `Table_map_event`.
+//! Source: MariaDB Knowledge Base, "TABLE_MAP_EVENT"; MySQL source documentation, `Table_map_event`.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -26,7 +26,7 @@ use crate::tables::{INTERNAL_SCHEMAS, TableName};
 /// Most columns that a table of either server can have.
 const COLUMNS_MAX: u64 = 4096;
 
-/// Why a table map event was not understood. Stop.
+/// Why a table map event cannot be read. Capture must stop.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TableMapError {
     #[error(transparent)]
@@ -55,7 +55,7 @@ pub struct TableMap<'a> {
     type_meta: &'a [u8],
     nullable: &'a [u8],
     optional: &'a [u8],
-    /// Everything behind the post-header.
+    /// Everything after the post-header.
     shape: &'a [u8],
     flavour: Flavour,
 }
@@ -127,21 +127,21 @@ impl<'a> TableMap<'a> {
         self.types.len()
     }
 
-    /// A hash over everything that the event says of the table but its id: equal ones mean that the
-    /// shape is known. Not stored anywhere.
+    /// A hash of everything in the event except the table id and flags. Equal hashes mean the same
+    /// definition. It is never stored.
     pub fn fingerprint(&self) -> u64 {
         xxh3_64(self.shape)
     }
 
-    /// The table version that the event describes, `shape` filling in what it leaves out.
+    /// The table version that the event describes. The server's definition `shape` fills in what the event
+    /// omits.
     ///
-    /// The shape may be that of a later ALTER. Where the event names its columns, only what the shape says of columns of
-    /// these names counts, and a type only if the event's values are laid out so; where it does not, the shape must have as
-    /// many columns.
+    /// `shape` may be from after a later ALTER. If the event has column names, only the columns with those
+    /// names are used, and a type only if it matches the event's layout. Without names, `shape` must have the
+    /// same number of columns.
     ///
     /// # Errors
-    /// The event is malformed, has a column of an unknown type, or has no names and there is no
-    /// agreeing `shape`.
+    /// The event is malformed, has a column of an unknown type, or has no names and no matching `shape`.
     pub fn to_table_version(&self, shape: Option<&TableShape>) -> Result<TableVersion, TableMapError> {
         let types = self.column_types()?;
         let metadata = Metadata::parse(self.optional, &types, self.flavour)?;
@@ -165,7 +165,8 @@ impl<'a> TableMap<'a> {
         if let Some(&beyond) = primary_key.iter().find(|&&column| usize::from(column) >= columns.len()) {
             return Err(Malformed::Invalid { what: "primary key column", found: u64::from(beyond) }.into());
         }
-        // The server adds it to every key of a versioned table, where rows of the past lie beside the present one.
+        // The server adds the `ROW END` column to every key of a system-versioned table, because history rows
+        // are stored with the current one.
         primary_key.retain(|column| !columns[usize::from(*column)].is_row_end());
         let (unique_keys, foreign_keys) =
             shape.map(|shape| (shape.unique_keys, shape.foreign_keys)).unwrap_or_default();
@@ -173,7 +174,7 @@ impl<'a> TableMap<'a> {
         Ok(TableVersion { name: self.name(), columns, primary_key, unique_keys, foreign_keys, exact })
     }
 
-    /// The columns as far as images of them can be measured: types and metadata only.
+    /// The columns with only their types and metadata, which is enough to find the lengths of images.
     pub(crate) fn bare_columns(&self) -> Result<Vec<Column>, TableMapError> {
         let bare = |(index, &(type_code, meta)): (usize, &(u8, u16))| {
             column(index, type_code, meta, true, &Metadata::default(), None)
@@ -198,7 +199,7 @@ impl<'a> TableMap<'a> {
     }
 }
 
-/// A name behind its length byte, and the zero byte after it.
+/// Reads a length byte, a name, and the zero byte after it.
 fn name<'a>(cursor: &mut Cursor<'a>) -> Result<&'a [u8], Malformed> {
     let len = cursor.u8()?;
     let name = cursor.take(usize::from(len))?;

@@ -1,8 +1,9 @@
-//! Table map events with other names in them, or another primary key.
+//! Rewrites a table map event with other names, or with another primary key, for rows that are renamed or
+//! relayed.
 //!
-//! Schema, table and (with `binlog_row_metadata=FULL`) column names are replaced, or the key; everything else, the
-//! types and the other fields of the metadata, stays as it is. Layouts: [`table_map`](super::table_map)
-//! and [`metadata`](super::metadata).
+//! The schema and table names are replaced, and with `binlog_row_metadata=FULL` also the column names or the
+//! key. The types and all other metadata stay as they are. The layouts are described in
+//! [`table_map`](super::table_map) and [`metadata`](super::metadata).
 
 use super::event::{self, EventHeader, EventType, HEADER_BYTES, set_event_size};
 use crate::cursor::Cursor;
@@ -54,7 +55,7 @@ pub fn with_primary_key(event: &[u8], key: &[u16]) -> Result<Vec<u8>, Malformed>
     end(cursor, out, (PRIMARY_KEY, Some(columns)))
 }
 
-/// What follows the post-header, and the event up to there.
+/// Returns a cursor after the post-header, and a copy of the event up to that point.
 fn begin(event: &[u8]) -> Result<(Cursor<'_>, Vec<u8>), Malformed> {
     let mut cursor = Cursor::new(event::body(event), "table map event");
     let header = EventHeader::parse(event)?;
@@ -66,7 +67,7 @@ fn begin(event: &[u8]) -> Result<(Cursor<'_>, Vec<u8>), Malformed> {
     Ok((cursor, out))
 }
 
-/// Copies what stands between the names and the metadata, and says how many columns there are.
+/// Copies the bytes between the names and the metadata, and returns the number of columns.
 fn copy_types(cursor: &mut Cursor<'_>, out: &mut Vec<u8>) -> Result<usize, Malformed> {
     let shape = cursor.rest();
     let count = cursor.packed()?;

@@ -1,3 +1,5 @@
+//! Tests of parsing table map events, and of combining them with the server's definitions.
+
 use proptest::prelude::*;
 
 use super::super::format::tests::mariadb;

@@ -1,4 +1,4 @@
-//! Events made by hand, for tests.
+//! Builders of hand-made binlog events and table definitions for tests.
 
 use super::event::{EventHeader, EventType, HEADER_BYTES};
 use super::image::{LONG, LONGLONG, TIMESTAMP2, VARCHAR};

@@ -1,5 +1,5 @@
-//! Text of statements: the binlog has it as the client wrote it, in the client's character set, and names are to
-//! be compared with those of tables.
+//! Decodes the text of a logged statement to UTF-8. The binlog has it in the client's character set, but the
+//! names in it must be compared with table names.
 
 use std::borrow::Cow;
 
@@ -11,7 +11,7 @@ use encoding_rs::{
 
 use crate::charset;
 
-/// Stands for what cannot be read.
+/// Replaces bytes that cannot be decoded.
 pub(crate) const UNREADABLE: char = char::REPLACEMENT_CHARACTER;
 
 /// Character sets of clients, and the encoding that has their letters.
@@ -42,8 +42,8 @@ const ENCODINGS: &[(&str, &Encoding)] = &[
     ("ujis", EUC_JP),
 ];
 
-/// The characters of the bytes from `first` on, of those of which no encoding is at hand. As MariaDB 10.11 and
-/// MySQL 9.7 convert them.
+/// For character sets without a standard encoding: the characters of the bytes from `first` upwards, as
+/// MariaDB 10.11 and MySQL 9.7 convert them.
 const TABLES: &[(&str, u8, &str)] = &[
     (
         "armscii8",
@@ -71,8 +71,8 @@ const TABLES: &[(&str, u8, &str)] = &[
     ),
 ];
 
-/// The text of a client whose character set has this collation; None, and sets that are UTF-8 or say nothing: as it
-/// stands. What cannot be read is [`UNREADABLE`].
+/// Decodes text in the character set of this collation. Without a collation, or in an unknown character set,
+/// the bytes are read as UTF-8. Invalid bytes become [`UNREADABLE`].
 pub(super) fn decode(collation: Option<u16>, bytes: &[u8]) -> Cow<'_, str> {
     let set = collation.and_then(charset::of_collation).unwrap_or_default();
     if bytes.is_ascii() {
@@ -94,7 +94,8 @@ pub(super) fn decode(collation: Option<u16>, bytes: &[u8]) -> Cow<'_, str> {
     }
 }
 
-/// What a text that [`decode`] returned says if its bytes were UTF-8 after all. None: they were not.
+/// Reinterprets a text that [`decode`] returned as if its bytes had been UTF-8. Returns `None` if they are
+/// not valid UTF-8.
 pub(crate) fn reread_as_utf8(collation: u16, text: &str) -> Option<String> {
     let set = charset::of_collation(collation)?;
     let (_, encoding) = ENCODINGS.iter().find(|(name, _)| *name == set)?;

@@ -1,18 +1,19 @@
-//! The version of a table that a table map describes, from all that is known: the event itself, what the server says now,
-//! and the schema history.
+//! Determines the definition that a table had when a table map event was written. It combines three sources:
+//! the event itself, the server's current definition, and the catalog.
 
 use super::table_map::{TableMap, TableMapError, TableShape};
 use crate::catalog::TableVersion;
 
 impl TableMap<'_> {
-    /// The table version that the event describes. `now` is what the server says of the table; `before` is the version
-    /// that the schema history has from before the event, with no statement since that may have altered the table.
+    /// The table version that the event describes. `now` is the server's current definition. `before` is the
+    /// catalog's version from before the event, provided that no statement since may have altered the table.
     ///
-    /// Where the event names its columns, it says what it can say; the history fills in what the server has altered since.
-    /// Where it does not, the history is believed before the server, which may have altered the table while nobody read.
+    /// If the event has column names, it has priority, and the catalog fills in the columns that were altered
+    /// on the server since. Without names, the catalog has priority over the server, where the table may have
+    /// been altered while capture was stopped.
     ///
     /// # Errors
-    /// As [`TableMap::to_table_version`], where neither the server nor the history agrees with the event.
+    /// As [`TableMap::to_table_version`], if neither the server nor the catalog matches the event.
     pub fn to_table_version_then(
         &self,
         now: Option<&TableShape>,
@@ -39,8 +40,8 @@ impl TableMap<'_> {
     }
 }
 
-/// With the unique and foreign keys that the server has now, over columns of these names: a key may come without a trace in
-/// the binlog.
+/// Adds the server's current unique and foreign keys on columns of these names, because a key can be added
+/// without a trace in the binlog.
 fn with_keys_of(now: Option<&TableShape>, then: TableVersion) -> TableVersion {
     let names: Vec<String> = then.columns.iter().map(|column| column.name.clone()).collect();
     match now.and_then(|now| now.of_columns(&names, names.len())) {

@@ -1,4 +1,4 @@
-//! Column values, borrowed from a row image.
+//! The decoded value of one column in a row image. Strings are borrowed from the image.
 
 use crate::time::Micros;
 

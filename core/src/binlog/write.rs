@@ -1,14 +1,14 @@
-//! Row-event replay: row images gathered into `BINLOG` statements.
+//! Builds the `BINLOG` statements with which the applier replays row images at a target.
 //!
-//! A statement holds canonical events in base64: the maps of all its tables, then rows events, each with many images
-//! behind one post-header; the last one ends it. So the server opens its tables once, and together: it looks through
-//! all that a transaction has locked and changed at the end of each statement. The session must have been given the
-//! source's format description event before ([`binlog_statement`] of
+//! A statement holds canonical events in base64: the table maps of all its tables, and then rows events with
+//! many images each. Only the last event has the end-of-statement flag. The server thus opens all tables
+//! once, which matters because after each statement it scans everything that the transaction has locked and
+//! changed. The session must first receive the source's format description event ([`binlog_statement`] of
 //! [`Format::canonical`](crate::binlog::format::Format::canonical)).
 //!
-//! `BINLOG` leaves the time of its events in the session's `timestamp`, and everything after it, the
-//! transaction's time in the target's binlog included, would be that old: `SET timestamp = DEFAULT`
-//! goes between the last `BINLOG` and `COMMIT`.
+//! `BINLOG` leaves the session's `timestamp` at the time of its events. Everything after it would get that
+//! old time, including the transaction in the target's binlog. `SET timestamp = DEFAULT` must therefore run
+//! between the last `BINLOG` and `COMMIT`.
 
 use std::collections::{HashMap, VecDeque};
 use std::io::Write as _;
@@ -23,17 +23,17 @@ use crate::binlog::table_map::TableMap;
 use crate::cursor::Malformed;
 use crate::flavour::Flavour;
 
-/// Table id of the first table of a statement; those of others follow. The ids of a server's own tables do not meet
-/// them: a table map gives them their meaning for one statement.
+/// The table id of a statement's first table. Further tables get the next numbers. They cannot clash with the
+/// server's own ids, because a table map defines an id for one statement only.
 const TABLE_ID: u64 = 1;
-/// Tables of one statement. For each row the server goes through the list of them until it comes to the row's.
+/// The maximum number of tables in one statement. The server searches their list linearly for each row.
 const TABLES_MAX: usize = 32;
 /// Rows events are closed above this; servers write them in a few KiB, so this is generous.
 const ROWS_EVENT_BYTES_MAX: usize = 8 << 20;
 /// Text around the base64.
 const STATEMENT_EXTRA_BYTES: usize = "BINLOG ''".len();
 const FLAGS_AT: usize = HEADER_BYTES + 6;
-/// Statements whose memory is kept: one is being run while the next one is written.
+/// The number of statement buffers that are kept: one statement runs while the next is written.
 const SPARE_MAX: usize = 2;
 
 /// The statement that hands these events to a session.
@@ -43,7 +43,7 @@ pub fn binlog_statement(events: &[u8]) -> String {
     statement
 }
 
-/// The events may stand in several places.
+/// Writes a statement from events that are in several slices.
 fn write_statement<const N: usize>(events: [&[u8]; N], statement: &mut String) {
     let bytes: usize = events.iter().map(|some| some.len()).sum();
     statement.reserve(bytes.div_ceil(3) * 4 + STATEMENT_EXTRA_BYTES);
@@ -55,18 +55,20 @@ fn write_statement<const N: usize>(events: [&[u8]; N], statement: &mut String) {
     statement.push('\'');
 }
 
-/// A format description event that MySQL servers of all versions read replayed events under: its
-/// lengths of the post-headers are those of table maps and of rows events of both versions, and no
-/// event has a checksum. One of a server would do as well, but a session that is given one may commit
-/// no more under a GTID of its own until `gtid_next` is set again, which no transaction allows: so one
-/// is given when the session opens, before it is known who the source is.
+/// A format description event under which all MySQL versions can read replayed events. It has the post-header
+/// lengths of table maps and of both versions of rows events, and no checksums.
 ///
-/// Layout: [`crate::binlog::format`].
+/// A source's own event would work too. But a session that receives one cannot commit under its own GTID
+/// until `gtid_next` is set again, which is not allowed inside a transaction. So this event is sent when the
+/// session opens, before the source is known.
+///
+/// The layout is described in [`crate::binlog::format`].
 pub fn mysql_format() -> Vec<u8> {
     own_format(b"8.0.0")
 }
 
-/// The same for MariaDB, for events that Weft makes before the session has had any of a source.
+/// Like [`mysql_format`] for MariaDB. It is used for events that Weft builds before the session has received
+/// a source's format.
 pub fn mariadb_format() -> Vec<u8> {
     own_format(b"10.5.0-MariaDB")
 }
@@ -91,7 +93,7 @@ fn own_format(version: &[u8]) -> Vec<u8> {
     event.extend_from_slice(&0u32.to_le_bytes());
     event.push(HEADER_BYTES as u8);
     event.extend_from_slice(&POST_HEADERS);
-    // Algorithm: none. Four bytes for a checksum stand there all the same.
+    // The checksum algorithm is none, but four checksum bytes follow anyway.
     event.extend_from_slice(&[0; 5]);
     set_event_size(&mut event);
     event
@@ -101,15 +103,15 @@ fn own_format(version: &[u8]) -> Vec<u8> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Holds {
     kind: RowsKind,
-    /// Before-images do not have all columns.
+    /// Whether the before images have only some columns.
     keys: bool,
 }
 
 /// The columns that before-images and after-images have, as bitmaps. None: all of them.
 type ImageColumns<'a> = [Option<&'a [u8]>; 2];
 
-/// Gathers row images into `BINLOG` statements, in the order in which they are given. Its memory is used again for
-/// each of them, and for those given back: new memory costs more than what is written there.
+/// Collects row images into `BINLOG` statements, in the order in which they are added. It reuses its buffers
+/// and those of returned statements, because allocating costs more than filling them.
 #[derive(Debug)]
 pub struct ReplayBuilder {
     /// Bytes of events in one statement.
@@ -117,7 +119,8 @@ pub struct ReplayBuilder {
     v2: bool,
     /// The table map event of the rows that are being added; empty: none yet.
     table_map: Vec<u8>,
-    /// The table ids of this statement, by their table maps from the flags on: headers differ by their time.
+    /// The table ids in the current statement. The key is the table map from its flags onwards, because the
+    /// headers differ in their time.
     tables: HashMap<Vec<u8>, u64>,
     /// The table map events of this statement.
     maps: Vec<u8>,
@@ -125,9 +128,9 @@ pub struct ReplayBuilder {
     rows: Vec<u8>,
     /// What the rows event that is open holds, and where it starts in `rows`.
     open: Option<(Holds, usize)>,
-    /// Where the last finished rows event starts: it may have to end the statement yet.
+    /// Where the last finished rows event starts. It may still need the end-of-statement flag.
     last: usize,
-    /// Those that are done and were not taken yet.
+    /// The finished statements that have not been taken yet.
     statements: VecDeque<String>,
     spare: Vec<String>,
 }
@@ -215,18 +218,18 @@ impl ReplayBuilder {
         Ok(())
     }
 
-    /// The next statement in their order, if it is whole.
+    /// Takes the next finished statement, if there is one.
     pub fn next_statement(&mut self) -> Option<String> {
         self.statements.pop_front()
     }
 
-    /// The last statement is whole. Rows that come after this are of another time.
+    /// Finishes the current statement. Later rows start a new one, with their own time.
     pub fn end(&mut self) {
         self.end_statement();
         self.table_map.clear();
     }
 
-    /// Takes the memory of a statement that was run.
+    /// Keeps the buffer of a statement that was run, for reuse.
     pub fn give_back(&mut self, mut statement: String) {
         if self.spare.len() < SPARE_MAX && statement.capacity() <= self.kept_bytes() {
             statement.clear();
@@ -240,7 +243,7 @@ impl ReplayBuilder {
         self.statements.into()
     }
 
-    /// Sees to it that a rows event for these rows is open, with room for this many bytes.
+    /// Makes sure that a rows event of this kind is open, and has room for this many bytes.
     fn make_room(&mut self, holds: Holds, present: ImageColumns<'_>, columns: usize, bytes: usize) {
         let head = HEADER_BYTES + 10 + 9 + 2 * columns.div_ceil(8);
         let needed = self.table_map.len() + head + bytes;
@@ -275,7 +278,7 @@ impl ReplayBuilder {
         self.tables.insert(self.table_map[FLAGS_AT..].to_vec(), next);
         let at = self.maps.len();
         self.maps.extend_from_slice(&self.table_map);
-        // It is in no file.
+        // Clear the position, because the event is in no file.
         self.maps[at + 13..at + 17].fill(0);
         self.maps[at + HEADER_BYTES..at + FLAGS_AT].copy_from_slice(&next.to_le_bytes()[..6]);
         next
@@ -288,7 +291,7 @@ impl ReplayBuilder {
         }
     }
 
-    /// Has the last event of this statement end it.
+    /// Sets the end-of-statement flag on the last event.
     fn end_events(&mut self) {
         self.close_event();
         self.tables.clear();
@@ -311,13 +314,13 @@ impl ReplayBuilder {
         }
     }
 
-    /// More than a statement takes, but for one of a large row.
+    /// The largest buffer that is kept. Only a statement with a very large row needs more.
     fn kept_bytes(&self) -> usize {
         self.limit_bytes.saturating_mul(2)
     }
 }
 
-/// What stands before the images of a rows event.
+/// The part of a rows event before its images.
 struct RowsHead {
     kind: RowsKind,
     v2: bool,
@@ -364,8 +367,9 @@ impl RowsHead {
     }
 }
 
-/// Canonical events that write or delete one row, given by its image: a table map and a rows event, of the
-/// version that the flavour writes. So it can be told who described the table, whoever logs the events again.
+/// Builds a canonical table map and a rows event that write or delete one row. The rows event has the version
+/// that this flavour writes, so the flavour of the table map can be recognized even if another server logs
+/// the events again.
 ///
 /// # Errors
 /// `table_map_event` is not a table map event.

@@ -1,3 +1,5 @@
+//! Tests of building `BINLOG` statements from row images.
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 

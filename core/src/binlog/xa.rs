@@ -1,11 +1,11 @@
-//! XA transactions in the stream: rows come with XA PREPARE, and whether they count comes later, in a
-//! group of its own that has nothing but a statement.
+//! Parses the events and statements of XA transactions. Their rows are logged at XA PREPARE. The commit or
+//! rollback follows later, as a separate group with only a statement.
 //!
-//! MariaDB: a GTID event, the rows, a query `XA END`, an XA prepare event. MySQL: a GTID event, a query
-//! `XA START`, the rows, `XA END`, an XA prepare event, which also ends a transaction that is committed
-//! in one phase. Both: a GTID event and a query `XA COMMIT` or `XA ROLLBACK`. Servers write the name of
-//! the transaction as two hexadecimal strings and a number, whatever the client wrote. Sources: MariaDB
-//! Knowledge Base, "XA_PREPARE_LOG_EVENT"; MySQL source documentation, `XA_prepare_event`.
+//! MariaDB logs a GTID event, the rows, a query `XA END` and an XA prepare event. MySQL logs a GTID event, a
+//! query `XA START`, the rows, `XA END` and an XA prepare event, which also ends a one-phase commit. Both
+//! later log a GTID event and a query `XA COMMIT` or `XA ROLLBACK`. Servers write the XID as two hexadecimal
+//! strings and a number, whatever the client wrote. Sources: MariaDB Knowledge Base, "XA_PREPARE_LOG_EVENT";
+//! MySQL source documentation, `XA_prepare_event`.
 
 use std::fmt;
 
@@ -27,7 +27,7 @@ pub struct Xid {
 }
 
 impl Xid {
-    /// None: a half is longer than XA allows.
+    /// Returns `None` if either part is longer than XA allows.
     pub fn new(format: u32, global: &[u8], branch: &[u8]) -> Option<Xid> {
         let fits = global.len() <= PART_BYTES_MAX && branch.len() <= PART_BYTES_MAX;
         fits.then(|| Xid { format, global: global.to_vec(), branch: branch.to_vec() })
@@ -90,7 +90,7 @@ impl XaStatement {
     }
 }
 
-/// The event behind the rows of an XA transaction.
+/// The event that follows the rows of an XA transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct XaPrepareEvent {
     /// Committed at once (MySQL).

@@ -1,4 +1,5 @@
-//! The frame: one transaction, or one part of a large one, as bytes. Format 4: rows in slots.
+//! Encodes and decodes frames. A frame is one captured transaction, or one part of a large one, as it is
+//! stored in the event buffer and sent to other nodes. This is the layout of format 4:
 //!
 //! | offset | bytes | field |
 //! |---|---|---|
@@ -10,22 +11,22 @@
 //! | 16 | 4 | `r`, length of the raw bytes |
 //! | 20 | 4 | index of the part, 0 if the transaction is whole |
 //! | 24 | 20 | SCN as its own big-endian bytes |
-//! | 44 | 4 | CRC32 (IEEE) of the bytes 0..44: a length is believed only if this holds |
+//! | 44 | 4 | CRC32 (IEEE) of the bytes 0..44; the lengths are trusted only if it matches |
 //! | 48 | h | [`TransactionHeader`], archived with rkyv (little-endian, 32-bit relative pointers, aligned) |
 //! | 48 + h | r | raw bytes, found by the spans in the header |
 //! | 48 + h + r | 0..15 | zeros up to 4 bytes before the end |
 //! | length - 4 | 4 | CRC32 of everything before it |
 //!
-//! Numbers are little-endian where not said otherwise. The prefix is 48 bytes long and frames are
-//! a multiple of 16, so that an archive in a mapped file that begins aligned is aligned too.
+//! Numbers are little-endian unless stated otherwise. The lengths of the prefix and of every frame are
+//! multiples of 16, so the rkyv archives in a memory-mapped file are aligned.
 //!
-//! Format 5 is written only for rows with [notes](crate::transaction::note). It differs in the end of the `r` bytes, which
-//! has each note after the number of its row, and then in 4 bytes the length of all that.
+//! Format 5 is written only for rows with [notes](crate::transaction::note). Its `r` bytes end with the
+//! notes, each after the number of its row, and then their total length in 4 bytes.
 //!
-//! The raw bytes of a captured frame are whole events. In a frame that was cut down to some rows
-//! ([`select`](super::select)) they are the table map events still in use, then the row images.
-//! Those stand behind the [heads](crate::binlog::rows_index) of their rows events, but without the rest of
-//! these events. Release e7a59f37 leaves the heads out too.
+//! The raw bytes of a captured frame are whole events. In a frame that was reduced to some rows
+//! ([`select`](super::select)), they are the table map events that are still in use, and then the row images.
+//! The images follow the [heads](crate::binlog::rows_index) of their rows events, without the rest of those
+//! events. Release e7a59f37 leaves out the heads too.
 
 use bytes::Bytes;
 use rkyv::rancor::Failure;
@@ -38,13 +39,13 @@ use crate::transaction::{ArchivedTransactionHeader, Body, Part, Rows, Span, Tran
 
 /// Version of the layout above.
 pub const FRAME_FORMAT: u16 = 4;
-/// The same with notes.
+/// The format of frames that have notes.
 pub const FRAME_FORMAT_NOTED: u16 = 5;
 /// Length of the fixed prefix in bytes: what [`peek`] needs.
 pub const PREFIX_BYTES: usize = 48;
-/// Frames are a multiple of this long; so is the alignment of their archive.
+/// The length of a frame is a multiple of this, which is also the alignment of its rkyv archive.
 pub const FRAME_ALIGN: usize = 16;
-/// Longest frame in bytes: with its envelope it fits one message of the peer link, of 256 MiB.
+/// The maximum length of a frame in bytes. With its envelope, it fits into one peer message of 256 MiB.
 pub const FRAME_BYTES_MAX: usize = (256 << 20) - (64 << 10);
 
 const MAGIC: [u8; 4] = *b"WFTF";
@@ -52,8 +53,8 @@ const CRC_BYTES: usize = 4;
 const FLAG_PART: u16 = 1;
 const FLAG_LAST: u16 = 2;
 
-/// Why bytes are not a frame, or a transaction cannot become one. None of them goes away by trying
-/// again: the bytes have to come from elsewhere.
+/// Why bytes are not a valid frame, or a transaction cannot be encoded as one. A retry never helps: the frame
+/// must be fetched from somewhere else.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// Fewer bytes than the frame needs.
@@ -74,7 +75,7 @@ pub enum FrameError {
     /// The archive does not validate.
     #[error("the header of the stored transaction is damaged")]
     Header,
-    /// The header names what is not there.
+    /// The header refers to data that the frame does not contain.
     #[error("the stored transaction is inconsistent: {0}")]
     Inconsistent(&'static str),
     #[error("a frame of {0} bytes exceeds the limit of {FRAME_BYTES_MAX} bytes")]
@@ -89,12 +90,13 @@ pub struct FramePrefix {
     pub frame_bytes: usize,
     pub header_bytes: usize,
     pub raw_bytes: usize,
-    /// None: the transaction is whole.
+    /// `None` if the transaction is not split into parts.
     pub part: Option<Part>,
 }
 
 impl FramePrefix {
-    /// The SCN up to which this frame completes the history: None inside a large transaction.
+    /// The SCN up to which the history is complete after this frame, or `None` if more parts of the
+    /// transaction follow.
     pub fn completes(&self) -> Option<Scn> {
         self.part.is_none_or(|part| part.last).then(|| self.scn.transaction())
     }
@@ -116,8 +118,8 @@ pub fn encode(transaction: &Transaction) -> Result<Vec<u8>, FrameError> {
     Ok(out)
 }
 
-/// As [`encode`], into a buffer that is used again and again; its old content is cleared, and after
-/// an error it holds nothing of use.
+/// Like [`encode`], but reuses a buffer. Its old contents are cleared, and after an error its contents are
+/// undefined.
 pub fn encode_into(transaction: &Transaction, out: &mut Vec<u8>) -> Result<(), FrameError> {
     check(transaction)?;
     let (raw, notes) = (&transaction.raw, notes_of(transaction));
@@ -142,7 +144,7 @@ pub fn encode_into(transaction: &Transaction, out: &mut Vec<u8>) -> Result<(), F
     Ok(())
 }
 
-/// What follows the events in format 5. Empty: there are no notes.
+/// The bytes that follow the events in format 5. They are empty if there are no notes.
 fn notes_of(transaction: &Transaction) -> Vec<u8> {
     let mut out = Vec::new();
     transaction.rows().into_iter().flat_map(|rows| &rows.notes).for_each(|stamp| stamp.write(&mut out));
@@ -152,7 +154,7 @@ fn notes_of(transaction: &Transaction) -> Vec<u8> {
     out
 }
 
-/// Moves the notes from the end of the raw bytes to their rows. None: they are damaged.
+/// Moves the notes from the end of the raw bytes to their rows. Returns `None` if they are damaged.
 fn take_notes(transaction: &mut Transaction) -> Option<()> {
     let Body::Rows(rows) = &mut transaction.header.body else { return None };
     let (rest, length) = transaction.raw.split_last_chunk::<4>()?;
@@ -170,8 +172,8 @@ pub fn has_notes(frame: &[u8]) -> bool {
     frame.get(4..6) == Some(&FRAME_FORMAT_NOTED.to_le_bytes()[..])
 }
 
-/// Reads the prefix alone: whose frame it is and how long. `bytes` may hold more or less than the
-/// frame. Looks at nothing behind the prefix, so the frame itself may still be damaged.
+/// Reads only the prefix, which has the frame's SCN and length. `bytes` may be longer or shorter than the
+/// frame. The rest of the frame is not checked, and may be damaged.
 ///
 /// # Errors
 /// `Short`, `NoMagic`, `Version`, `Prefix`.
@@ -206,11 +208,11 @@ pub fn peek(bytes: &[u8]) -> Result<FramePrefix, FrameError> {
     Ok(FramePrefix { scn: Scn::from_bytes(&scn), frame_bytes, header_bytes, raw_bytes, part })
 }
 
-/// Takes the first frame off frames that stand right behind each other; None: there is none left. Looks at
-/// nothing behind its prefix.
+/// Removes and returns the first of several consecutive frames, or `None` if none is left. Only its prefix is
+/// checked.
 ///
 /// # Errors
-/// As [`peek`], and `Short` for a frame that is cut off.
+/// As [`peek`], and `Short` for a truncated frame.
 pub fn split_first(frames: &mut Bytes) -> Result<Option<Bytes>, FrameError> {
     if frames.is_empty() {
         return Ok(None);
@@ -222,11 +224,11 @@ pub fn split_first(frames: &mut Bytes) -> Result<Option<Bytes>, FrameError> {
     Ok(Some(frames.split_to(frame_bytes)))
 }
 
-/// The header of a frame that is known to be sound, read where it lies; None: it lies across the alignment
-/// of its archive, and has to be [decoded](decode).
+/// Reads the header of an already verified frame in place. Returns `None` if the frame is not aligned in
+/// memory, and must be [decoded](decode) instead.
 ///
 /// # Errors
-/// As [`peek`], and `Short` and `Header`. The checksum is not looked at.
+/// As [`peek`], and `Short` and `Header`. The checksum is not verified.
 pub fn view(bytes: &[u8]) -> Result<Option<(FramePrefix, &ArchivedTransactionHeader)>, FrameError> {
     let prefix = peek(bytes)?;
     let archive = bytes.get(PREFIX_BYTES..PREFIX_BYTES + prefix.header_bytes);
@@ -256,12 +258,11 @@ pub fn verify(bytes: &[u8]) -> Result<FramePrefix, FrameError> {
     Ok(prefix)
 }
 
-/// The transaction of a frame, which must be exactly `bytes`. The raw bytes are a slice of it and
-/// are not copied. Whatever is returned is consistent: its spans lie in its raw bytes, its indexes
-/// name what is there.
+/// Decodes a frame, which must fill `bytes` exactly. The raw bytes are not copied. In the result, all spans
+/// and indexes are valid.
 ///
 /// # Errors
-/// Every one of [`FrameError`] but `TooLong`.
+/// Any [`FrameError`] except `TooLong`.
 pub fn decode(bytes: &Bytes) -> Result<Transaction, FrameError> {
     let prefix = verify(bytes)?;
     if bytes.len() != prefix.frame_bytes {
@@ -288,7 +289,7 @@ fn read_header(archive: &[u8]) -> Result<TransactionHeader, FrameError> {
     if archive.as_ptr().addr().is_multiple_of(FRAME_ALIGN) {
         return read(archive);
     }
-    // Frames from the link lie anywhere in memory.
+    // Frames that were received from another node can have any alignment.
     let mut aligned = AlignedVec::<FRAME_ALIGN>::with_capacity(archive.len());
     aligned.extend_from_slice(archive);
     read(&aligned)
@@ -302,7 +303,7 @@ fn frame_length(header_bytes: usize, raw_bytes: usize) -> Option<usize> {
         .checked_next_multiple_of(FRAME_ALIGN)
 }
 
-/// Lengths fit their fields: the caller has held them against [`FRAME_BYTES_MAX`].
+/// The lengths fit their fields, because the caller has checked them against [`FRAME_BYTES_MAX`].
 fn write_prefix(prefix: &FramePrefix, format: u16, out: &mut [u8]) {
     let (flags, index) = match prefix.part {
         None => (0, 0),
@@ -324,8 +325,7 @@ fn u32_le(bytes: &[u8], at: usize) -> u32 {
     u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]])
 }
 
-/// Everything that a reader of the transaction takes for granted; held before the write and after
-/// the read.
+/// Checks everything that readers of the transaction rely on. It runs before encoding and after decoding.
 fn check(transaction: &Transaction) -> Result<(), FrameError> {
     let scn = transaction.header.scn;
     if scn.epoch > Scn::EPOCH_MAX || scn.log_pos > Scn::LOG_POS_MAX {
@@ -435,7 +435,7 @@ mod tests {
             prop_assert!(decode(&Bytes::from(frame).slice(..cut)).is_err());
         }
 
-        /// Whoever computes checksums can hand us any archive: it is refused or it is consistent.
+        /// A forged archive with a valid checksum must be either refused or consistent.
         #[test]
         fn a_forged_archive_does_not_panic(
             transaction in any_transaction(),

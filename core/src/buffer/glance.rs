@@ -1,5 +1,5 @@
-//! Sees whether a reader wants all or nothing of a frame, by what its archive says where it lies: most frames
-//! are passed on or skipped, and need not be taken apart for it.
+//! A fast path for filtering frames. It reads a frame's header in place, and decides whether a reader needs
+//! all of the frame or none of it. Most frames are forwarded or skipped whole, and so are never decoded.
 
 use hashbrown::HashMap;
 
@@ -14,18 +14,18 @@ use crate::transaction::{ArchivedBody, ArchivedRows, ArchivedTransactionHeader};
 pub enum Glance {
     All,
     Nothing,
-    /// Some of it, or what only [`select`](super::select::select) can tell.
+    /// The reader needs part of the frame, or only [`select`](super::select::select) can decide.
     LookCloser,
 }
 
-/// What the filter says of the tables that came by.
+/// Caches the filter's result for each table that has been seen.
 #[derive(Debug, Default)]
 pub struct KnownTables {
     rules: HashMap<CatalogId, (TableName, TableRule)>,
 }
 
 impl KnownTables {
-    /// As [`select`](super::select::select) decides, where it can be seen so.
+    /// Gives the same result as [`select`](super::select::select) wherever the header is enough to decide.
     pub fn glance(&mut self, header: &ArchivedTransactionHeader, filter: &RowFilter) -> Glance {
         match &header.body {
             ArchivedBody::Rows(rows) if rows.part.is_none() => self.rows(rows, filter),

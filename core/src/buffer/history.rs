@@ -1,4 +1,5 @@
-//! A whole history in sixteen bytes: nodes that hold the same frames, from the first on, have the same ones.
+//! A 16-byte running hash of all frames that an instance's event buffer has ever held. Two nodes with the
+//! same digest have captured the same history.
 
 use rkyv::{Archive, Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
@@ -8,7 +9,7 @@ use crate::catalog::CatalogEntry;
 
 const CRC_BYTES: usize = 4;
 
-/// The digest of a history up to some place. Frames that were reclaimed count for ever.
+/// The digest of a history up to some frame. It includes frames that have since been removed from the buffer.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct HistoryDigest(pub [u8; 16]);
 
@@ -16,7 +17,7 @@ impl HistoryDigest {
     /// Before the first frame.
     pub const BEGINNING: HistoryDigest = HistoryDigest([0; 16]);
 
-    /// With one more frame, given whole. Its prefix and its checksum stand for all of its bytes.
+    /// Extends the digest by one whole frame. Only the frame's prefix and checksum are hashed.
     ///
     /// # Panics
     /// If the bytes are shorter than any frame.
@@ -30,7 +31,7 @@ impl HistoryDigest {
         HistoryDigest(xxh3_128(&bytes).to_le_bytes())
     }
 
-    /// Of the schema history: what its ids mean.
+    /// The digest of a catalog. Equal digests mean that the catalog ids have the same meaning.
     pub fn of_catalog<'a>(entries: impl IntoIterator<Item = &'a CatalogEntry>) -> HistoryDigest {
         entries.into_iter().fold(HistoryDigest::BEGINNING, |HistoryDigest(before), entry| {
             let archive = rkyv::to_bytes::<rkyv::rancor::Error>(entry)

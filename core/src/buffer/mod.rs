@@ -1,5 +1,6 @@
-//! The buffer stage: how a stamped transaction lies in the event buffer and on the wire, and how
-//! it is cut down to the rows that a reader wants. The ring of files itself is the node's.
+//! The format of the event buffer, which holds an instance's recent transactions on each node of its site.
+//! This module defines the frame, in which a transaction is stored and sent to other nodes, and reduces
+//! frames to the rows that a reader needs. The buffer's files are managed by the `storage` crate.
 
 pub mod frame;
 pub mod glance;

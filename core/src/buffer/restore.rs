@@ -1,12 +1,15 @@
-//! A ledger's checkpoint and an event buffer that do not meet, as one of them was damaged or deleted.
+//! Checks at startup whether the ledger's checkpoint and the event buffer fit together. They may not, if one
+//! of them was damaged or deleted. If row versions were lost, this file also estimates how recent they can
+//! be.
 
 use super::history::HistoryDigest;
 use crate::ledger::{Ledger, SUB_MAPS};
 use crate::scn::Scn;
 use crate::time::{JUMP_MAX_US, Micros};
 
-/// Whether a ledger that was saved when the buffer ended at `saved_at` knows of frames that the buffer has lost since. It is of no
-/// use then: they are read again, and their rows would rise above all that was written after them.
+/// Whether a ledger that was saved when the buffer ended at `saved_at` covers frames that the buffer has
+/// since lost. Such a ledger is unusable: when those frames are captured again, their rows would get versions
+/// above everything that was written after them.
 pub fn is_ahead_of_buffer(ledger: &Ledger, saved_at: Scn, newest: Option<Scn>) -> bool {
     match newest {
         Some(newest) => saved_at > newest,
@@ -14,33 +17,35 @@ pub fn is_ahead_of_buffer(ledger: &Ledger, saved_at: Scn, newest: Option<Scn>) -
     }
 }
 
-/// How new the versions can be in a stretch of the binlog that a ledger lacks, by the heartbeats behind it. Commit times do not
-/// tell: a session may set any, and MariaDB's are those at which a statement began.
+/// Estimates how recent the versions can be in a part of the binlog that the ledger lacks, from the
+/// heartbeats after that part. Commit times are of no use, because a session can set any time, and MariaDB
+/// logs the start of the statement.
 #[derive(Debug, Default)]
 pub struct LostVersions {
     first_and_last: Option<(Micros, Micros)>,
 }
 
 impl LostVersions {
-    /// What lies between a checkpoint that goes up to `saved`, if there is one, and a buffer that begins behind `oldest` with this
-    /// digest. None: nothing.
+    /// Returns `None` if nothing is missing between the checkpoint and the buffer. The checkpoint, if any,
+    /// ends at `saved`. The buffer begins after `oldest`, where the history has this digest.
     pub fn between(saved: Option<Scn>, oldest: Scn, digest: Option<HistoryDigest>) -> Option<LostVersions> {
         let begins = digest == Some(HistoryDigest::BEGINNING);
         let meets = match saved {
             Some(saved) => saved >= oldest || begins,
-            // Of earlier epochs only the checkpoint knew.
+            // Only the checkpoint had the versions of earlier epochs.
             None => begins && oldest.epoch <= 1,
         };
         (!meets).then(LostVersions::default)
     }
 
-    /// The next heartbeat behind the stretch.
+    /// Records the next heartbeat after the missing part.
     pub fn note_heartbeat(&mut self, time: Micros) {
         self.first_and_last.get_or_insert((time, time)).1 = time;
     }
 
-    /// A stamp may be a jump ahead of its heartbeat. But no horizon is to be ahead of the clock: it would refuse what other
-    /// sites have yet to write.
+    /// The time below which versions may be lost. A version can be up to ten minutes ahead of its heartbeat.
+    /// The result is never ahead of the clock, because such a horizon would reject future writes of other
+    /// sites.
     pub fn horizon(&self, now: Micros) -> Micros {
         self.first_and_last.map_or(now, |(first, last)| first.plus(JUMP_MAX_US).min(last))
     }

@@ -1,4 +1,4 @@
-//! Arbitrary sound transactions for the property tests of this stage.
+//! Generates arbitrary valid transactions for the property tests of the buffer module.
 
 use bytes::Bytes;
 use proptest::prelude::*;

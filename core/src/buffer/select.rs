@@ -1,5 +1,5 @@
-//! Which part of a transaction a reader wants: the tables of its channel, without the rows that
-//! reach its target by another way.
+//! Reduces a transaction to the rows that a direction needs, before it is sent. Those are the rows of the
+//! channel's tables, except the ones that reach the target by another route.
 
 use bytes::{Bytes, BytesMut};
 
@@ -27,22 +27,22 @@ pub enum Selection {
 
 /// Applies the filter.
 ///
-/// A row goes on if its table is chosen, it did not originate at the target, and no direct channel
-/// from its origin covers its table. Evictions of chosen tables always go on, to their origin too. What is
-/// kept for feeds alone never does.
+/// A row is sent if its table is selected, it did not originate at the target, and no direct channel from its
+/// origin covers its table. Evictions in selected tables are always sent, even to their origin. Rows that are
+/// captured only for feeds are never sent.
 ///
-/// The last part of a large transaction always goes on, if need be without rows, so that a reader
-/// learns that the transaction is whole; parts before it may be left out, so the indexes of the
-/// parts that a reader sees rise but may skip.
+/// The last part of a large transaction is always sent, if necessary without rows, so that the reader learns
+/// that the transaction is complete. Earlier parts may be omitted, so the part indexes that a reader sees can
+/// have gaps.
 ///
-/// A statement goes on if it names a table that is chosen, or (table `*`) a schema that could have
-/// one, and one that takes rows away also if it is not known of which tables. One on a stored object goes on if
-/// the filter asks for those. Heartbeats always go on.
+/// A statement is sent if it names a selected table, or a schema (table `*`) that could contain one. A
+/// destructive statement is also sent if its tables are unknown. A statement on a stored object is sent if
+/// the filter asks for those. Heartbeats are always sent.
 pub fn select(transaction: &Transaction, filter: &RowFilter) -> Selection {
     select_unless(transaction, filter, |_| false)
 }
 
-/// The same without the rows for which `replaced` holds.
+/// Like [`select`], but also omits the rows for which `replaced` returns true.
 pub fn select_unless(
     transaction: &Transaction,
     filter: &RowFilter,
@@ -77,7 +77,7 @@ fn select_rows(
     }
 }
 
-/// The filter's say on one table, found once for all of its rows.
+/// The filter's result for one table, computed once for all its rows.
 #[derive(Debug)]
 pub(super) struct TableRule {
     chosen: bool,
@@ -96,7 +96,7 @@ impl TableRule {
         !row.is_for_feeds_only() && self.wants_from(row.version.origin, row.kind == RowKind::Evict, target)
     }
 
-    /// As [`TableRule::wants`], of a row where it lies.
+    /// Like [`TableRule::wants`], for a row that is read in place.
     pub(super) fn wants_slot(&self, row: &ArchivedPackedStamp, target: InstanceId) -> bool {
         !row.is_for_feeds_only() && self.wants_from(row.origin(), row.kind() == RowKind::Evict, target)
     }
@@ -106,7 +106,7 @@ impl TableRule {
     }
 }
 
-/// A new place for what was kept of the raw bytes.
+/// Copies the raw bytes that are still needed into a new buffer.
 struct Compaction<'a> {
     from: &'a Transaction,
     events: RowsEventIndex<'a>,
@@ -120,13 +120,13 @@ impl Compaction<'_> {
         if span.len == 0 {
             return Span::NONE;
         }
-        // Fits: the whole is not longer than the raw bytes that it came from.
+        // The cast is safe, because the copy is not longer than the original bytes.
         let at = self.raw.len() as u32;
         self.raw.extend_from_slice(self.from.bytes(span));
         Span { at, len: span.len }
     }
 
-    /// The same for a row image, which keeps the flags of its event.
+    /// Copies a row image, after the head of its rows event, which holds the flags.
     fn keep_image(&mut self, span: Span) -> Span {
         if let Some(head) = self.events.head_of(span)
             && self.head.is_none_or(|(last, _)| !std::ptr::eq(last, head))
@@ -147,7 +147,7 @@ fn cut_down(transaction: &Transaction, rows: &Rows, wanted: impl Fn(&RowStamp) -
     let spans = kept.tables.iter().map(|table| table.table_map);
     let spans = spans.chain(kept.rows.iter().flat_map(|row| [row.before, row.after]));
     let bytes: u64 = spans.map(|span| u64::from(span.len)).sum();
-    // Spans that overlap could grow without bound when each is copied; the old bytes serve them.
+    // Copying overlapping spans could use unbounded memory, so in that case the original bytes are kept.
     let raw = if bytes <= transaction.raw.len() as u64 {
         let (events, raw) = (RowsEventIndex::of(&transaction.raw), BytesMut::with_capacity(bytes as usize));
         let mut compaction = Compaction { from: transaction, events, raw, head: None };

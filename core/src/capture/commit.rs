@@ -1,5 +1,5 @@
-//! A committed transaction on its way to frames, one step at a time: between two steps tables are asked about, and
-//! chunks read back.
+//! Turns one committed transaction into frames. The work is divided into steps, so that between them the
+//! engine's caller can look up table definitions and read spilled chunks back from disk.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -20,13 +20,13 @@ use crate::transaction::Body;
 use crate::unverified::{Doubt, DoubtCause};
 
 enum CommitStage {
-    /// Rows came without these columns; the tables say whether they are missing.
+    /// The row images lacked these columns. The table definitions will show whether that matters.
     Begun(Vec<LeftOut>),
     Whole,
     FirstPass(Box<FirstPass>),
     SecondPass(Box<SecondPass>),
-    /// The binlog lacks some of its rows. A statement stands in for it, and stops whoever replicates one of its tables,
-    /// which are gathered here.
+    /// The binlog lacks some of the transaction's rows. The transaction is replaced by a statement that stops
+    /// every direction which replicates one of its tables. Those tables are collected here.
     Incomplete(BTreeSet<TableName>),
     Done,
 }
@@ -34,7 +34,8 @@ enum CommitStage {
 pub(super) struct Committing {
     pub head: FrameHead,
     pub spilled: Option<Spilled>,
-    /// Those of the whole transaction, or of the chunk at `index`. None: that is yet to be read.
+    /// The events of the whole transaction, or of the chunk at `index`. It is `None` until that chunk has
+    /// been read.
     events: Option<Bytes>,
     rolled_back: RolledBack,
     index: u32,
@@ -43,7 +44,7 @@ pub(super) struct Committing {
 }
 
 impl Committing {
-    /// `events` are those behind the spilled ones.
+    /// `events` are the events that follow the spilled chunks.
     pub fn new(
         head: FrameHead,
         (mut spilled, rolled_back, events): (Option<Spilled>, RolledBack, Bytes),
@@ -72,7 +73,7 @@ impl Committing {
         })
     }
 
-    /// Of which nothing more is to be stored.
+    /// A transaction for which nothing more has to be stored.
     pub fn done(head: FrameHead) -> Committing {
         let (missing, rolled_back) = (MissingRows::default(), RolledBack::default());
         Committing {
@@ -86,7 +87,7 @@ impl Committing {
         }
     }
 
-    /// Takes the chunk that it asked for.
+    /// Accepts the chunk that was requested.
     pub fn chunk(&mut self, events: Bytes) {
         self.events = Some(self.rolled_back.rest_of(self.index, events));
     }
@@ -160,7 +161,8 @@ impl Committing {
         Ok(())
     }
 
-    /// Has tables marked as unverified, and feeds told, if the binlog does not say exactly what the transaction did.
+    /// Marks tables as unverified and notifies feeds, if the binlog does not show exactly what the
+    /// transaction did.
     fn report_doubts(&mut self, schema: &StreamSchema, effects: &mut EffectQueue) -> Result<(), EngineError> {
         if self.missing.may_write_unseen() {
             self.head.inexact = Some(DoubtCause::HiddenWrite);
@@ -184,7 +186,7 @@ impl Committing {
         Ok(())
     }
 
-    /// Which way the transaction goes, now that the tables of `left_out` are known.
+    /// Chooses the next stage, once the tables in `left_out` are known.
     fn way(&mut self, left_out: &[LeftOut], schema: &StreamSchema) -> Result<CommitStage, EngineError> {
         for one in left_out {
             let map = TableMap::parse(&one.table_map, schema.format()?)?;

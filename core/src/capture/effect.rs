@@ -1,4 +1,5 @@
-//! What the engine asks of whoever runs it, and what it may look at.
+//! The interface between the capture engine and its caller: the effects that the caller must carry out, and
+//! the shared state that the engine uses.
 
 use std::collections::VecDeque;
 use std::ops::{Deref, DerefMut};
@@ -18,7 +19,8 @@ use crate::time::Micros;
 use crate::transaction::Transaction;
 use crate::unverified::Doubt;
 
-/// What the engine shares with others in memory. It holds the ledger only while it stamps, as shards wait meanwhile.
+/// The state that the engine shares with the rest of the node. The engine locks the ledger only while it
+/// assigns versions, because shards have to wait for that lock.
 pub trait CaptureMemory {
     fn ledger(&self) -> impl Deref<Target = Ledger>;
     fn ledger_mut(&self) -> impl DerefMut<Target = Ledger>;
@@ -26,62 +28,65 @@ pub trait CaptureMemory {
     fn catalog(&self) -> Vec<Arc<CatalogEntry>>;
 }
 
-/// One thing to be done. Where a method of [`CaptureEngine`](super::CaptureEngine) is named, that takes the answer.
+/// An action for the caller. If a variant's comment names a method of
+/// [`CaptureEngine`](super::CaptureEngine), the caller passes the reply to that method.
 #[derive(Debug, PartialEq)]
 pub enum CaptureEffect {
-    /// Store or send it. Only behind its last frame does a transaction count as passed.
+    /// Store or send this frame. A transaction counts as captured only after its last frame.
     Frame(Transaction),
-    /// Remember, before the frames, that the transaction's version time is not its commit time.
+    /// Record that the time in the transaction's versions is not its commit time. This must be stored before
+    /// the frames.
     RecordStamp {
         scn: Scn,
         time: Micros,
-        /// Else it is the time of the last write.
+        /// Whether the time was adjusted. If not, it is the time of the transaction's last write.
         bumped: bool,
     },
-    /// The commit time was so far ahead of the heartbeats, and was cut.
+    /// The commit time was too far ahead of the heartbeats, by `jump_us`, and was capped.
     ClockJumped {
         scn: Scn,
         jump_us: u64,
     },
     /// The frames that follow may not match what the server did. Mark the tables as unverified first.
     MarkUnverified(Doubt),
-    /// Tell whoever waits for a probe.
+    /// A mark was read in the binlog. Notify the directions that wait for their probe.
     MarkSeen(Passing),
-    /// Remember them before anything of the newest is stored.
+    /// Store the list of binlog files, before any frame of the newest file.
     SaveLogFiles(LogFiles),
-    /// Add it under the next free id: `cataloged`.
+    /// Add the item to the catalog under the next free id, and reply with `cataloged`.
     AddToCatalog {
         began: Scn,
         what: CatalogItem,
     },
-    /// Ask the server what the table is now: `described`.
+    /// Read the table's current definition from the server, and reply with `described`.
     Describe(TableName),
-    /// Ask the server what runs there: `programs_are`.
+    /// Ask the server which stored programs this entry point runs, and reply with `programs_are`.
     AskPrograms(ProgramEntry),
-    /// Ask the instance: `clock_was`.
+    /// Ask the instance for its clock, and reply with `clock_was`.
     AskClock(ClockQuestion),
-    /// Append the chunk to a spill, which begins with its first.
+    /// Append the chunk to a spill. The first chunk creates the spill.
     Spill {
         spill: SpillId,
         chunk: Bytes,
     },
-    /// Read a chunk back: `chunk`. Each pass asks for them in order, from 0 on.
+    /// Read a chunk back, and reply with `chunk`. Each pass requests the chunks in order, starting at 0.
     ReadChunk {
         spill: SpillId,
         index: u32,
     },
     DropSpill(SpillId),
-    /// Open a second dump at the beginning of this file, in the place of any before. If the file is gone: `purged`.
+    /// Open a second binlog dump at the start of this file, and close any earlier one. If the file is gone,
+    /// reply with `purged`.
     OpenSearch {
         xid: Xid,
         file: String,
     },
-    /// Read on in the second dump: `searched`.
+    /// Read more events from the second dump, and reply with `searched`.
     ReadSearch,
     CloseSearch,
 }
 
-/// Names chunks that are kept out of memory. An engine uses none twice.
+/// Identifies a spill, which holds the chunks of a transaction outside memory. An engine never reuses an id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct SpillId(u64);
 
@@ -92,7 +97,7 @@ pub(super) struct Spilled {
     pub chunks: u32,
 }
 
-/// Effects that were decided and not handed out yet.
+/// The effects that the caller has not fetched yet.
 #[derive(Debug, Default)]
 pub(super) struct EffectQueue {
     effects: VecDeque<CaptureEffect>,
@@ -110,7 +115,7 @@ impl EffectQueue {
         self.effects.pop_front()
     }
 
-    /// Adds a chunk to those of a transaction.
+    /// Appends a chunk to a transaction's spill.
     pub fn spill(&mut self, spilled: &mut Option<Spilled>, chunk: Bytes) {
         let spilled = spilled.get_or_insert_with(|| {
             self.spills += 1;

@@ -1,4 +1,5 @@
-//! What comes next: the state of a capture between two events, and between two effects.
+//! The state machine of capture. It passes binlog events to the assembler, drives each committed transaction
+//! through its stages, and tracks the binlog position and the GTIDs that have been captured.
 
 use bytes::Bytes;
 
@@ -38,12 +39,13 @@ pub struct CaptureConfig {
     pub origin: InstanceId,
     /// The tables of all channels from and to the instance.
     pub wanted: Vec<TableFilter>,
-    /// The tables of its feeds.
+    /// The tables of the instance's feeds.
     pub fed: Vec<TableFilter>,
-    /// Those whose rows the instance merges.
+    /// The tables for which the instance uses the merge rule.
     pub merges: Vec<TableFilter>,
     pub names: NameCase,
-    /// An open transaction larger than this is spilled, and so are prepared ones that are together.
+    /// An open transaction that is larger than this is spilled. The same limit applies to all prepared
+    /// transactions together.
     pub spill_bytes: usize,
     pub reading: Reading,
 }
@@ -52,7 +54,7 @@ pub struct CaptureConfig {
 #[derive(Debug, Clone, Default)]
 pub struct DumpStart {
     pub epoch: u32,
-    /// Empty, and `position` zero, where the dump begins by GTID: it will say itself.
+    /// If the dump begins by GTID, this is empty and `position` is zero, until the server reports the file.
     pub file: String,
     pub position: LogPosition,
     pub gtids: GtidPosition,
@@ -63,15 +65,16 @@ pub struct DumpStart {
 /// Turns the events of one dump into frames.
 pub struct CaptureEngine {
     assembler: Assembler,
-    /// What came of the last event and is not taken yet, the next at the end.
+    /// The unprocessed output of the assembler for the last event, in reverse order.
     assembled: Vec<Assembled>,
-    /// Of the open transaction.
+    /// The spilled chunks of the open transaction.
     spilled: Option<Spilled>,
     prepared: PreparedTransactions,
     search: Option<Box<XaSearch>>,
     committing: Option<Committing>,
     schema: StreamSchema,
-    /// The dump's own, while a prepared transaction is read under the format of its time.
+    /// Saves the dump's own format while a prepared transaction is read with the format under which it was
+    /// written.
     dump_format: Option<CatalogedFormat>,
     stamper: Stamper,
     effects: EffectQueue,
@@ -114,7 +117,7 @@ impl CaptureEngine {
         self.position
     }
 
-    /// The same by GTIDs.
+    /// The GTIDs that were read and stored.
     pub fn gtids(&self) -> &GtidPosition {
         &self.gtids
     }
@@ -124,23 +127,25 @@ impl CaptureEngine {
         log_name(&self.log_base, self.position.log_index)
     }
 
-    /// Takes one canonical event, once all effects of the one before are carried out.
+    /// Accepts one canonical event. All effects of the previous event must have been carried out.
     ///
     /// # Errors
-    /// It cannot be understood, or begins another file than the one of that name that was captured.
+    /// The event cannot be parsed, or it begins a different file from the one that was captured under the
+    /// same name.
     pub fn push(&mut self, event: &[u8]) -> Result<(), EngineError> {
         debug_assert!(self.assembled.is_empty() && self.committing.is_none() && self.search.is_none());
         self.assembler.push(event, &mut self.assembled)?;
         self.assembled.reverse();
         let header = EventHeader::parse(event)?;
-        // It is the first of its file, and sent again where a dump begins.
+        // This event is the first of its file, and is also sent at the start of every dump.
         if header.kind == EventType::FormatDescription && header.timestamp != 0 {
             self.note_file(header.timestamp)?;
         }
         Ok(())
     }
 
-    /// What is to be done next; None: push the next event. To ask says that the effect before was carried out.
+    /// Returns the next effect, or `None` if the next event is needed. Calling this confirms that the
+    /// previous effect was carried out.
     ///
     /// # Errors
     /// See [`EngineError`].
@@ -169,15 +174,15 @@ impl CaptureEngine {
         }
     }
 
-    /// Answers [`CaptureEffect::AddToCatalog`].
+    /// Supplies the reply to [`CaptureEffect::AddToCatalog`].
     pub fn cataloged(&mut self, id: CatalogId) {
         self.schema.cataloged(id);
     }
 
-    /// Answers [`CaptureEffect::Describe`]; None: the table is not there any more.
+    /// Supplies the reply to [`CaptureEffect::Describe`], which is `None` if the table no longer exists.
     ///
     /// # Errors
-    /// Neither the binlog, the server nor the catalog says what the rows' columns are.
+    /// The rows' columns are known from neither the binlog, the server nor the catalog.
     pub fn described(
         &mut self,
         shape: Option<TableShape>,
@@ -186,27 +191,27 @@ impl CaptureEngine {
         self.schema.described(shape, &memory.catalog(), &mut self.effects)
     }
 
-    /// Answers [`CaptureEffect::AskPrograms`].
+    /// Supplies the reply to [`CaptureEffect::AskPrograms`].
     pub fn programs_are(&mut self, entry: ProgramEntry, programs: Vec<StoredProgram>) {
         self.schema.programs.insert(entry, programs);
     }
 
-    /// Answers [`CaptureEffect::AskClock`].
+    /// Supplies the reply to [`CaptureEffect::AskClock`].
     pub fn clock_was(&mut self, clock: Micros) {
         self.stamper.clock = Some(clock);
     }
 
-    /// Answers [`CaptureEffect::ReadChunk`].
+    /// Supplies the reply to [`CaptureEffect::ReadChunk`].
     pub fn chunk(&mut self, events: Bytes) {
         self.committing.as_mut().expect("only a commit asks for chunks").chunk(events);
     }
 
-    /// Answers [`CaptureEffect::OpenSearch`], where the server does not have the file.
+    /// Reports that the server no longer has the file of [`CaptureEffect::OpenSearch`].
     pub fn purged(&mut self) {
         self.search.as_mut().expect("only a search opens a dump").purged();
     }
 
-    /// Answers [`CaptureEffect::ReadSearch`].
+    /// Supplies the reply to [`CaptureEffect::ReadSearch`].
     pub fn searched(&mut self, events: &Events) {
         self.search.as_mut().expect("only a search reads a dump").read(events);
     }
@@ -215,7 +220,7 @@ impl CaptureEngine {
         let (log_index, _) = self.assembler.position();
         let replaced = |Replaced| EngineError::FileReplaced { file: log_name(&self.log_base, log_index) };
         let is_new = self.files.note(LogFile { epoch: self.epoch, log_index, made_s }).map_err(replaced)?;
-        // What is read again is known, or too old to be.
+        // A file that is read again is either already listed, or too old for the list.
         if is_new && self.stamper.reading == Reading::First {
             self.effects.push(CaptureEffect::SaveLogFiles(self.files.clone()));
         }
@@ -282,7 +287,7 @@ impl CaptureEngine {
         Ok(())
     }
 
-    /// Its rows are taken next, as if they stood where the commit does.
+    /// Queues the rows of a prepared transaction, as if they were logged at the position of its commit.
     fn commit_prepared(
         &mut self,
         prepared: PreparedTransaction,
@@ -303,7 +308,7 @@ impl CaptureEngine {
             signature::restore(&mut ddl, &event, format);
         }
         let scn = Scn::of_transaction(self.epoch, log_index, log_pos);
-        // Its query may call functions that write other tables.
+        // The query of CREATE TABLE … SELECT may call functions that write to other tables.
         let inexact = creates_table_from_query(&ddl.statement).then_some(DoubtCause::HiddenWrite);
         let head = FrameHead {
             scn,
@@ -343,7 +348,7 @@ impl CaptureEngine {
         }
     }
 
-    /// Everything up to the end of this transaction is stored.
+    /// Advances the position, once everything up to the end of this transaction is stored.
     fn pass(&mut self, committed: Committing, memory: &impl CaptureMemory) {
         let FrameHead { scn, gtid, .. } = &committed.head;
         self.move_to(LogPosition { log_index: scn.log_index, log_pos: scn.log_pos });

@@ -1,4 +1,4 @@
-//! Why the engine cannot go on.
+//! The errors that stop the capture engine, and the stop code that users see for each.
 
 use crate::binlog::assembler::AssembleError;
 use crate::binlog::format::EventError;
@@ -8,7 +8,8 @@ use crate::cursor::Malformed;
 use crate::stamp::ScanError;
 use crate::stop::{Reason, StopCode};
 
-/// The engine is of no use after any of them, and another meets the same until a person has seen to it.
+/// The engine cannot be used after any of these errors. A new engine meets the same error until an operator
+/// intervenes.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum EngineError {
     #[error(transparent)]
@@ -66,7 +67,8 @@ mod tests {
     use super::*;
     use crate::tables::TableName;
 
-    /// A capture gives up only where its reason says so: at these no command got it on.
+    /// Capture can be resynchronized only at a gap. These errors were once not gaps, so no command could get
+    /// past them.
     #[test]
     fn whatever_cannot_be_read_can_be_left_behind_unless_an_alter_makes_it_readable() {
         for error in [

@@ -1,5 +1,6 @@
-//! A transaction too large for memory: its chunks were spilled as they came, and pass twice. The first pass finds the
-//! one time of its local rows, the second stamps them and hands out part after part.
+//! Assigns versions to a transaction that is too large for memory. Its chunks were spilled as they arrived,
+//! and are read back twice. The first pass finds the single version time for all its local rows. The second
+//! pass stamps the rows, and emits a frame for each part.
 
 use bytes::Bytes;
 
@@ -35,7 +36,7 @@ impl FirstPass {
         }
     }
 
-    /// Behind the last chunk. None: nothing of the transaction is wanted.
+    /// Called after the last chunk. Returns `None` if nothing in the transaction needs to be captured.
     pub fn end(
         &self,
         head: &FrameHead,
@@ -57,16 +58,16 @@ impl FirstPass {
 pub(super) struct SecondPass {
     naming: Naming,
     local: Version,
-    /// The chunk that it ends with.
+    /// The index of the last chunk to read.
     pub last: u32,
-    /// In the chunks that were taken.
+    /// The number of rows in the chunks that were already processed.
     pub rows_before: u32,
-    /// How many were handed out.
+    /// The number of parts that were emitted.
     parts: u32,
     pending: Option<PendingPart>,
 }
 
-/// Ready but for one thing: whether it is the last.
+/// A finished part that waits until it is known whether it is the last.
 struct PendingPart {
     first_row: u32,
     rows: Rows,
@@ -100,11 +101,12 @@ impl SecondPass {
                 stamp::finish(&mut rows, &mut self.naming, &mut ledger);
             }
         }
-        // All of them were copied.
+        // The events are not needed if all rows were written by a copy.
         let raw = if count > 0 && rows.rows.is_empty() { Bytes::new() } else { raw };
         let mut part = PendingPart { first_row: self.rows_before, rows, raw };
         self.rows_before += count;
-        // SCNs of parts rise by their rows, so a chunk without any gives the keys that it names to its neighbour.
+        // The SCN of a part depends on its row numbers, so a chunk without rows cannot be a part. Its silent
+        // keys go to a neighbour.
         match self.pending.take() {
             Some(mut before) if part.rows.rows.is_empty() => {
                 before.rows.silent.extend(part.rows.silent);

@@ -1,13 +1,14 @@
-//! GTIDs that a server lists, for a capture that has forgotten some.
+//! Restores GTIDs that capture has passed but no longer remembers, from the server's own GTID state.
 //!
-//! A transaction of which nothing is wanted leaves no frame. So a node that was killed, or has followed another, does not know
-//! the GTIDs of the last such ones. It would ask the next server for them, which has purged them by then.
+//! A transaction with nothing to capture leaves no frame. A node that was killed, or was a follower,
+//! therefore does not know the GTIDs of the latest such transactions. After a failover it would request them
+//! from the new server, which may have purged them.
 
 use crate::binlog::resume::{Answering, split_log_name};
 use crate::gtid::GtidPosition;
 use crate::scn::LogPosition;
 
-/// GTIDs of which none is behind a place in the server's binlog.
+/// The GTIDs that a server reported, and a binlog position after all of them.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ListedGtids {
     gtids: GtidPosition,
@@ -15,19 +16,21 @@ pub struct ListedGtids {
 }
 
 impl ListedGtids {
-    /// None: the server began a file between its answers. It may have crashed, and give these GTIDs to other transactions.
+    /// Returns `None` if the server started a new file between the two queries. It may have crashed, and
+    /// could reuse these GTIDs for other transactions.
     pub fn of(answering: &Answering) -> Option<ListedGtids> {
         let (_, log_index) = split_log_name(&answering.file)?;
         let end = *answering.ends.last().filter(|end| end.log_index == log_index)?;
         Some(ListedGtids { gtids: answering.server.gtids.clone(), end })
     }
 
-    /// Whether a capture that is here has passed them all. A later file does not prove it: a crash may have cut this one.
+    /// Whether a capture at this position has passed all the GTIDs. A position in a later file is no proof,
+    /// because a crash may have truncated this file.
     pub(super) fn are_passed_at(&self, position: LogPosition) -> bool {
         position.log_index == self.end.log_index && position >= self.end
     }
 
-    /// Adds those that it lacks.
+    /// Adds the GTIDs that `captured` lacks.
     pub(super) fn complete(&self, captured: &mut GtidPosition) {
         captured.follow(&self.gtids.beyond(captured));
     }

@@ -1,21 +1,23 @@
-//! The capture engine: events of a binlog in, stamped transactions out.
+//! The capture engine, which turns binlog events into frames: transactions with an SCN, and with a version
+//! for each row.
 //!
-//! Whoever runs it pushes an event, and then carries out one [`CaptureEffect`] after the other until there is none.
-//! Some are questions, whose answer is given before the next is asked for. The same engine serves the capture and
-//! history that is read again, so both give the same frames.
+//! The engine does no I/O. Its caller pushes one event, and then carries out each [`CaptureEffect`] until
+//! none is left. Some effects are requests, and the caller must supply the reply before it asks for the next
+//! effect. The same engine is used for live capture and for reading old binlog again, so both produce the
+//! same frames.
 //!
-//! | file | what |
+//! | file | contents |
 //! |---|---|
-//! | `effect` | what the engine asks for, and what it may look at |
-//! | `error` | why it cannot go on |
-//! | `engine` | what comes next |
-//! | `schema` | the format and the table versions that rows are read with |
-//! | `commit` | a committed transaction, on its way to frames |
+//! | `effect` | the requests to the caller, and the shared state that the engine reads |
+//! | `error` | the errors that stop capture |
+//! | `engine` | the state machine |
+//! | `schema` | the binlog format and table versions with which rows are decoded |
+//! | `commit` | the steps that turn a committed transaction into frames |
 //! | `inexact` | the note for feeds that the binlog may not show exactly what a transaction did |
-//! | `stamper`, `large` | its versions: at once, or in two passes and parts |
-//! | `prepared`, `search` | XA transactions before their commit, and those from before the dump began |
-//! | `listed` | GTIDs that passed before the dump began, and left no trace |
-//! | `unlogged` | servers whose binlog lacks what is to be captured |
+//! | `stamper`, `large` | assigning versions, in one pass or, for a large transaction, in two |
+//! | `prepared`, `search` | prepared XA transactions, including those from before the dump began |
+//! | `listed` | GTIDs from before the dump began that left no frame |
+//! | `unlogged` | detecting binlog filters that hide replicated tables |
 
 mod commit;
 mod effect;

@@ -1,5 +1,5 @@
-//! XA transactions that are prepared and not decided: their rows wait here, or spilled where they are many, until
-//! XA COMMIT gives them an SCN and stamps.
+//! Holds XA transactions between `XA PREPARE` and their commit or rollback. Their rows wait in memory, or in
+//! a spill if they are large. They get an SCN and versions only at `XA COMMIT`.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -12,7 +12,8 @@ use crate::binlog::assembler::RawTransaction;
 use crate::binlog::format::Format;
 use crate::binlog::xa::Xid;
 
-/// Most transactions that may be prepared at once. Servers hold locks and undo for each of them.
+/// The maximum number of transactions that may be prepared at once. Servers hold locks and undo logs for each
+/// of them.
 const PREPARED_MAX: usize = 100_000;
 
 pub(super) struct PreparedTransaction {
@@ -23,13 +24,14 @@ pub(super) struct PreparedTransaction {
     pub raw: RawTransaction,
 }
 
-/// All that are known.
+/// All prepared transactions that the engine knows.
 pub(super) struct PreparedTransactions {
     held: HashMap<Xid, PreparedTransaction>,
-    /// Of events in memory.
+    /// The size of the events that are held in memory.
     bytes: usize,
     pub bytes_max: usize,
-    /// From the beginning of this binlog file on, every one is known; None: only from where the dump began.
+    /// All prepared transactions are known from the start of this binlog file. If it is `None`, they are
+    /// known only from the start of the dump.
     pub known_from: Option<u32>,
 }
 
@@ -47,7 +49,7 @@ impl PreparedTransactions {
         mut raw: RawTransaction,
         effects: &mut EffectQueue,
     ) -> Result<(), EngineError> {
-        // A name is free again once its transaction ended: what was under it is void.
+        // An XID can be reused after its transaction has ended, so an older entry is obsolete.
         self.forget(&xid, effects);
         if self.held.len() >= PREPARED_MAX {
             return Err(EngineError::TooManyPrepared { most: PREPARED_MAX });
@@ -55,7 +57,7 @@ impl PreparedTransactions {
         if self.bytes + raw.events.len() > self.bytes_max {
             effects.spill(&mut spilled, std::mem::take(&mut raw.events));
         }
-        // They share memory with what is read later, and would keep all of it.
+        // The events are a slice of a larger buffer. Copying them lets that buffer be freed.
         raw.events = Bytes::copy_from_slice(&raw.events);
         self.bytes += raw.events.len();
         self.held.insert(xid, PreparedTransaction { format: format.canonical().to_vec(), spilled, raw });
@@ -72,7 +74,7 @@ impl PreparedTransactions {
         effects.drop_spill(self.take(xid).and_then(|held| held.spilled));
     }
 
-    /// Takes over what a search found, but for what is known already.
+    /// Adds the transactions that a search found, except those that are already known.
     pub fn adopt(&mut self, found: PreparedTransactions, effects: &mut EffectQueue) {
         for (xid, held) in found.held {
             match self.held.entry(xid) {

@@ -1,5 +1,6 @@
-//! What rows are read with: the stream's format, and the table versions behind its table maps. Known ones are found by
-//! their fingerprint; new ones are described by the server and added to the catalog.
+//! Tracks what the capture engine needs to decode rows: the current binlog format, and the table version for
+//! each table map event. A known table map is recognized by its fingerprint. For a new one, the engine
+//! requests the definition from the server and adds it to the catalog.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -27,39 +28,40 @@ use crate::transaction::{Ddl, DdlKind};
 /// A format with its place in the catalog.
 pub(super) type CatalogedFormat = (CatalogId, Format);
 
-/// A table map that the server is to be asked about.
+/// A table map whose definition must be requested from the server.
 struct UnknownMap {
     event: Vec<u8>,
-    /// Of the server that wrote it: a mark carries events as they came from elsewhere.
+    /// The flavour of the server that wrote the event. It can differ from the local one, because marks carry
+    /// events from other sites unchanged.
     flavour: Flavour,
     /// Where a new version starts.
     began: Scn,
 }
 
-/// What waits for its id in the catalog.
+/// An item that waits for its catalog id.
 enum Uncataloged {
     Format(Format),
     Table { fingerprint: u64, version: Arc<TableVersion> },
 }
 
 pub(super) struct StreamSchema {
-    /// What the channels and feeds of this instance have; rows of other tables are left out.
+    /// The tables of the instance's channels and feeds. Rows of other tables are skipped.
     pub wanted: Vec<TableFilter>,
     pub names: NameCase,
     pub format: Option<CatalogedFormat>,
-    /// As the server said since the last DDL.
+    /// The stored programs that the server has reported since the last DDL statement.
     pub programs: HashMap<ProgramEntry, Vec<StoredProgram>>,
     scanner: Scanner,
     /// By fingerprint.
     known: HashMap<u64, Resolved>,
     unknown: VecDeque<UnknownMap>,
     uncataloged: Option<Uncataloged>,
-    /// The table map that the last scan ended at: to end there twice is an error.
+    /// The unknown table map at which the last scan stopped. Stopping at it twice is an error.
     missed: Option<Vec<u8>>,
 }
 
 impl StreamSchema {
-    /// With the tables of channels, those of feeds, and those that are merged.
+    /// `tables` has the tables of channels, those of feeds, and those that use the merge rule.
     pub fn new(instance: &str, tables: [Vec<TableFilter>; 3], names: NameCase) -> StreamSchema {
         let [replicated, fed, merges]: [Vec<TableFilter>; 3] =
             tables.map(|filters| filters.into_iter().map(|filter| names.filter(filter)).collect());
@@ -84,7 +86,7 @@ impl StreamSchema {
         self.format.as_ref().map_or(CatalogId(0), |(id, _)| *id)
     }
 
-    /// What follows is written under this format description event.
+    /// Switches to the format in this format description event.
     pub fn take_format(
         &mut self,
         event: &[u8],
@@ -104,8 +106,8 @@ impl StreamSchema {
         Ok(())
     }
 
-    /// After a DDL no table is known any more: a unique key may have come or gone without the table map showing it.
-    /// Gives the statement as other sites are to get it.
+    /// Records a DDL statement, and returns it in the form that other sites receive. All cached tables are
+    /// forgotten, because a unique key may have been added or dropped without any change in the table map.
     pub fn take_ddl(
         &mut self,
         ddl: Ddl,
@@ -117,7 +119,8 @@ impl StreamSchema {
         self.programs.clear();
         let mut record = |ddl: &Ddl| {
             let what = CatalogItem::Ddl { schema: ddl.schema.clone(), statement: ddl.statement.clone() };
-            // Read again, it would stand behind the versions that it led to, and seem to have altered them.
+            // If the statement were added again when it is reread, it would follow the table versions that it
+            // produced, and seem to have altered them.
             if !catalog.iter().any(|entry| entry.began == began && entry.what == what) {
                 effects.push(CaptureEffect::AddToCatalog { began, what });
             }
@@ -135,7 +138,7 @@ impl StreamSchema {
         ddl
     }
 
-    /// What was added to the catalog last has this id.
+    /// Supplies the id of the item that was last added to the catalog.
     pub fn cataloged(&mut self, id: CatalogId) {
         match self.uncataloged.take() {
             Some(Uncataloged::Format(format)) => self.format = Some((id, format)),
@@ -150,7 +153,8 @@ impl StreamSchema {
         resolve(&self.known, map)
     }
 
-    /// None: tables are to be [asked about](StreamSchema::ask) first, and then the same events scanned again.
+    /// Returns `None` if some tables must first be [looked up](StreamSchema::ask). The same events must then
+    /// be scanned again.
     pub fn scan(
         &mut self,
         events: &Bytes,
@@ -163,11 +167,11 @@ impl StreamSchema {
             Err(ScanError::UnknownTable { table_map, flavour, .. })
                 if missed.as_ref() != Some(&table_map) =>
             {
-                // All at once, as each scan begins anew.
+                // Queue all unknown tables at once, because each scan starts from the beginning.
                 if missed.is_none() {
                     self.meet(events, scn)?;
                 }
-                // It is not among those if a mark carries it.
+                // A table map that a mark carries was not queued above.
                 self.unknown.push_back(UnknownMap { event: table_map.clone(), flavour, began: scn });
                 self.missed = Some(table_map);
                 Ok(None)
@@ -176,7 +180,7 @@ impl StreamSchema {
         }
     }
 
-    /// Notes the table maps among these canonical events, to ask about those that are new.
+    /// Queues the unknown table maps among these canonical events.
     pub fn meet(&mut self, mut events: &[u8], began: Scn) -> Result<(), EngineError> {
         let Some((_, format)) = &self.format else { return Err(EngineError::RowsBeforeFormat) };
         let mut met = HashSet::new();
@@ -203,7 +207,7 @@ impl StreamSchema {
         !self.unknown.is_empty()
     }
 
-    /// Asks about the first unknown table, if its rows are wanted.
+    /// Requests the definition of the first unknown table, if its rows are captured.
     pub fn ask(&mut self, effects: &mut EffectQueue) -> Result<(), EngineError> {
         let Some(unknown) = self.unknown.front() else { return Ok(()) };
         let (format, is_foreign) = self.format_of(unknown)?;
@@ -219,7 +223,7 @@ impl StreamSchema {
         Ok(())
     }
 
-    /// What the server says of the table that was asked about; None: it is not there any more.
+    /// Supplies the definition that was requested, or `None` if the table no longer exists.
     pub fn described(
         &mut self,
         shape: Option<TableShape>,
@@ -237,7 +241,7 @@ impl StreamSchema {
         let shape = if is_foreign { shape.map(of_other_flavour) } else { shape };
         let version = map.to_table_version_then(shape.as_ref(), standing(catalog, &map.name(), began))?;
         if version.is_sequence() {
-            // Each instance gives out its values for itself.
+            // Sequences are not replicated, because each instance generates its own values.
             self.known.insert(fingerprint, Resolved::LeftOut);
         } else if let Some(id) = cataloged_as(&version, began, catalog) {
             self.known.insert(fingerprint, Resolved::Wanted(id, Arc::new(version)));
@@ -267,8 +271,8 @@ fn resolve(known: &HashMap<u64, Resolved>, map: &TableMap<'_>) -> Resolved {
     known.get(&map.fingerprint()).cloned().unwrap_or(Resolved::Unknown)
 }
 
-/// The id of the table's newest version up to `at` (inclusive), if that is this one. Behind `DROP a, ADD a` it may look so, and
-/// targets have to be told of it anew.
+/// The id of the table's newest version up to `at` (inclusive), if it equals `version`. After `DROP a, ADD a`
+/// the versions can look equal, but targets must still be sent a new one.
 fn cataloged_as(version: &TableVersion, at: Scn, catalog: &[Arc<CatalogEntry>]) -> Option<CatalogId> {
     let (entry, newest) =
         catalog.iter().rev().filter(|entry| entry.began <= at).find_map(|entry| match &entry.what {
@@ -278,8 +282,8 @@ fn cataloged_as(version: &TableVersion, at: Scn, catalog: &[Arc<CatalogEntry>]) 
     (newest == version && !is_handed_over(catalog, &version.name, entry.began..=at)).then_some(entry.id)
 }
 
-/// Keeps only the types of key columns, which are alike in both flavours. Without the others no image is taken for one
-/// that a server here can be given as it is.
+/// Keeps only the types of key columns, which are the same in both flavours. Without the other types, a row
+/// image from the other flavour is never considered fit to be applied unchanged.
 fn of_other_flavour(mut shape: TableShape) -> TableShape {
     let in_keys: Vec<u16> = shape
         .unique_keys

@@ -1,7 +1,8 @@
-//! The rows of an XA transaction that was prepared before the dump began.
+//! Finds the rows of an XA transaction that was prepared before the binlog dump began.
 //!
-//! Nothing of prepared transactions is kept across a connection. So after a restart, in a refill, and where another node
-//! or server took over, a commit looks for its rows in the binlog files before it.
+//! Prepared transactions are not remembered across connections. After a restart, a failover or a change of
+//! the serving node, and when old binlog is read again, an `XA COMMIT` therefore searches the earlier binlog
+//! files for its rows.
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -29,7 +30,8 @@ impl XaSearch {
         XaSearch { xid, commit, back: SearchBack::from_file(newest), attempt: None }
     }
 
-    /// Gives the transaction once it is found. Others that are met on the way go to `known`, to spare them a search.
+    /// Returns the transaction once it is found. Other prepared transactions that the search meets are added
+    /// to `known`, so that they need no search of their own.
     pub fn step(
         &mut self,
         log_base: &str,
@@ -72,12 +74,12 @@ impl XaSearch {
     }
 }
 
-/// Reads from the beginning of a file up to the commit, for nothing but what is prepared there.
+/// Reads from the start of one file up to the commit, and collects only prepared transactions.
 struct SearchAttempt {
     events: VecDeque<Vec<u8>>,
     assembler: Assembler,
     prepared: PreparedTransactions,
-    /// Of the open transaction.
+    /// The spilled chunks of the open transaction.
     spilled: Option<Spilled>,
 }
 
@@ -89,7 +91,8 @@ impl SearchAttempt {
         SearchAttempt { events: VecDeque::new(), assembler, prepared, spilled: None }
     }
 
-    /// Takes one event, or a bit of a compressed one. Ends at `commit`, with what that is about.
+    /// Processes one event, or a piece of a compressed one. It finishes at `commit`, with the prepared
+    /// transaction if that was found.
     fn step(
         &mut self,
         commit: (u32, u64),
@@ -129,7 +132,8 @@ impl SearchAttempt {
                 | Assembled::Ddl(_) => {}
             }
         }
-        // History from before Weft may hold what a capture would stop for: such a transaction is skipped.
+        // Binlog from before Weft was started may contain events at which capture would stop. Such a
+        // transaction is skipped.
         if !understood {
             let (log_index, log_pos) = self.assembler.position();
             self.assembler.place(log_index, log_pos);

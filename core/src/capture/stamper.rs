@@ -1,4 +1,5 @@
-//! Gives a scanned transaction its versions, and makes a frame of it.
+//! Chooses the version time of a scanned transaction, stamps its rows against the ledger, and builds its
+//! frame. Transactions that do not fit in memory are handled by `large`.
 
 use std::collections::HashMap;
 
@@ -17,11 +18,12 @@ use crate::transaction::{Body, Rows, Transaction, TransactionHeader};
 use crate::unverified::DoubtCause;
 use crate::version::Version;
 
-/// Whether this stretch of the binlog was captured before.
+/// Whether this part of the binlog is being captured for the first time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reading {
     First,
-    /// The ledger of that time is gone. In its place stand the version times that were not the commit times.
+    /// The binlog is read again, and the ledger of that time is gone. The map has the version times that
+    /// differed from the commit times.
     Again(HashMap<Scn, Micros>),
 }
 
@@ -34,7 +36,7 @@ pub(super) struct FrameHead {
     /// See [`RawTransaction::write_time`](crate::binlog::assembled::RawTransaction::write_time).
     pub write_time: Micros,
     pub format: CatalogId,
-    /// Why the binlog may not show exactly what it did. Each of its frames says so.
+    /// Why the binlog may not show exactly what the transaction did. Each of its frames gets a note of this.
     pub inexact: Option<DoubtCause>,
 }
 
@@ -50,7 +52,8 @@ impl FrameHead {
         Transaction { header, raw }
     }
 
-    /// For a transaction of which nothing is wanted. It gets a frame all the same if it may have written any table.
+    /// Finishes a transaction that has nothing to capture. It still gets a frame if it may have written to
+    /// tables unseen.
     pub fn end_without_rows(&self, effects: &mut EffectQueue) {
         if self.inexact == Some(DoubtCause::HiddenWrite) {
             effects.push(CaptureEffect::Frame(self.frame(Body::Rows(Rows::default()), Bytes::new())));
@@ -61,14 +64,14 @@ impl FrameHead {
 pub(super) struct Stamper {
     pub origin: InstanceId,
     pub reading: Reading,
-    /// What was asked last.
+    /// The last request for the server's clock.
     pub question: Option<ClockQuestion>,
-    /// The answer to it.
+    /// The reply to that request.
     pub clock: Option<Micros>,
 }
 
 impl Stamper {
-    /// Asks for the server's clock, if the transaction's time hangs on it.
+    /// Requests the server's clock if the transaction's version time depends on it.
     #[inline]
     pub fn prepare(&mut self, head: &FrameHead, memory: &impl CaptureMemory, effects: &mut EffectQueue) {
         if matches!(self.reading, Reading::First)
@@ -79,7 +82,7 @@ impl Stamper {
         }
     }
 
-    /// A transaction that fits in memory. It has no frame if nothing of it is wanted.
+    /// Stamps a transaction that fits in memory. It gets no frame if it has nothing to capture.
     pub fn whole(
         &self,
         head: &FrameHead,
@@ -113,7 +116,7 @@ impl Stamper {
         effects.push(CaptureEffect::Frame(head.frame(body, raw)));
     }
 
-    /// Has the time remembered for whoever reads the binlog again, unless the frame's commit time tells it.
+    /// Records the version time for later rereads of the binlog, unless it equals the commit time.
     pub fn record(
         &self,
         head: &FrameHead,
@@ -125,7 +128,7 @@ impl Stamper {
         }
     }
 
-    /// The one time of the transaction's local rows.
+    /// The version time that all local rows of the transaction get.
     pub fn time(
         &self,
         head: &FrameHead,

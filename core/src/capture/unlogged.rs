@@ -1,11 +1,13 @@
-//! A server whose binlog filter hides what is to be captured. Nothing in its binlog shows that.
+//! Refuses to capture a server whose binlog filter (`binlog_do_db`, `binlog_ignore_db`) hides replicated
+//! tables or Weft's own. The binlog itself gives no sign that rows are missing.
 
 use std::collections::BTreeSet;
 
 use crate::stop::{Reason, StopCode};
 use crate::tables::{NameCase, TableFilter, TableName, WEFT_SCHEMA};
 
-/// Why the instance is not captured while these tables are `unlogged`; None: none of them is `sent` to others or Weft's own.
+/// Returns the reason for stopping capture if any of the `unlogged` tables is `sent` to other instances or
+/// belongs to Weft.
 pub fn refuse_unlogged(
     instance: &str,
     unlogged: &[TableName],

@@ -1,9 +1,10 @@
-//! The parts of unique keys.
+//! The columns and prefix lengths of unique keys, and how the catalog stores them.
 //!
-//! A [`UniqueKey`] is stored and sent to other nodes, and has no field for prefix lengths. A key with a prefix therefore
-//! has no `columns`, and lists its parts after its name: `"by_address 2:255,0 "` is the key `by_address` on the first 255
-//! characters of column 2, and on column 0. No server accepts an index name that ends with a space. Release e7a59f37 takes
-//! such an entry for a key whose parts are unknown, which is how it described these keys itself.
+//! A [`UniqueKey`] is stored and sent to other nodes, and has no field for prefix lengths. A key with a
+//! prefix therefore has no `columns`, and lists its parts after its name: `"by_address 2:255,0 "` is the key
+//! `by_address` on the first 255 characters of column 2, and on column 0. No server accepts an index name
+//! that ends with a space. Release e7a59f37 reads such an entry as a key whose parts are unknown, which is
+//! how it described these keys itself.
 
 use smallvec::SmallVec;
 
@@ -14,7 +15,8 @@ use super::UniqueKey;
 pub struct IndexPart {
     /// Index into the table's columns.
     pub column: u16,
-    /// Only so many characters are in the key, or bytes of a binary string. None: the whole value is.
+    /// The prefix length in characters, or in bytes for a binary string. It is `None` if the whole value is
+    /// indexed.
     pub prefix: Option<u32>,
 }
 
@@ -43,7 +45,7 @@ impl IndexPart {
 }
 
 impl UniqueKey {
-    /// No `parts` stand for a key whose values are not in row images, such as a key on an expression.
+    /// Empty `parts` describe a key whose values are not in row images, such as a key on an expression.
     pub fn of_parts(name: &str, parts: &[IndexPart]) -> UniqueKey {
         if parts.iter().all(|part| part.prefix.is_none()) {
             return UniqueKey {

@@ -1,11 +1,11 @@
-//! A column's type as the information schema prints it, for example `decimal(10,2) unsigned`.
+//! Parses a column type as the information schema prints it, for example `decimal(10,2) unsigned`.
 
-/// Such a type, read as far as it says what the column holds.
+/// The parts of a column type that determine which values the column can hold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SqlType<'a> {
     /// The first word: `decimal`, `varchar`, `enum`.
     pub name: &'a str,
-    /// What stands in the brackets behind it.
+    /// The text in the parentheses after the name.
     arguments: &'a str,
     pub unsigned: bool,
 }
@@ -20,7 +20,7 @@ impl<'a> SqlType<'a> {
         SqlType { name, arguments, unsigned: behind.contains("unsigned") }
     }
 
-    /// The number at this place in the brackets, counted from 0; None where there is none.
+    /// The number at this index in the parentheses, counted from 0, if there is one.
     pub fn number(&self, place: usize) -> Option<usize> {
         self.arguments.split(',').nth(place)?.trim().parse().ok()
     }
@@ -29,7 +29,7 @@ impl<'a> SqlType<'a> {
         matches!(self.name, "enum" | "set")
     }
 
-    /// How many of one byte each a column of texts holds.
+    /// How many single-byte characters a text column holds.
     pub fn characters(&self) -> Option<usize> {
         match self.name {
             "char" | "varchar" => self.number(0),
@@ -50,7 +50,7 @@ impl<'a> SqlType<'a> {
         let mut rest = self.arguments.chars().peekable();
         while let Some(first) = rest.find(|&c| matches!(c, '\'' | 'x')) {
             let mut label = String::new();
-            // `x'ff'`: bytes that are no text, and must not be taken for the text of their digits.
+            // `x'ff'` is a binary label, and must not be mistaken for the text `ff`.
             if first == 'x' && rest.next().is_some() {
                 label.push(char::REPLACEMENT_CHARACTER);
             }
@@ -75,7 +75,8 @@ fn unescaped(c: char) -> char {
     }
 }
 
-/// Whether servers print the label so. They describe tables in utf8mb3, with a `?` for each character that it lacks.
+/// Whether servers print `label` as `printed`. They describe tables in utf8mb3, with a `?` for each character
+/// outside that character set.
 pub fn is_printed_as(label: &str, printed: &str) -> bool {
     label.chars().map(|c| if c.len_utf8() == 4 { '?' } else { c }).eq(printed.chars())
 }

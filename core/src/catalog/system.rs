@@ -1,17 +1,21 @@
-//! Columns that MariaDB fills by itself: the period of a table `WITH SYSTEM VERSIONING`, and the hashes behind unique
-//! keys over long values (`USING HASH`). Row images have them, be they shown to statements or not.
+//! Recognizes the columns that MariaDB fills itself: the period of a table `WITH SYSTEM VERSIONING`, and the
+//! hash columns of unique keys on long values (`USING HASH`). Row images contain these columns even if SQL
+//! statements cannot see them.
 //!
-//! The catalog knows them by `column_type`: no type that a user may give a column ends like these.
+//! The catalog flags such a column with a suffix of `column_type`. No type that a user can declare has one of
+//! these suffixes.
 
 use super::{Column, TableVersion};
 
-/// Ends the type of the column that says since when a row is as it is.
+/// The type suffix of the column that holds the time at which a row version became current.
 pub const ROW_START: &str = " GENERATED ALWAYS AS ROW START";
-/// Ends the type of the column that says until when a row was as it is; at its greatest value it still is.
+/// The type suffix of the column that holds the time at which a row version ended. A current row has the
+/// maximum value.
 pub const ROW_END: &str = " GENERATED ALWAYS AS ROW END";
-/// Ends the type of the column that a unique key over long values has instead of them. No statement can name it.
+/// The type suffix of the hidden hash column of a unique key on long values. No statement can refer to this
+/// column.
 pub const ROW_HASH: &str = " GENERATED ALWAYS AS ROW HASH";
-/// What the server calls such a column, before its number.
+/// The server names a hash column with this prefix and a number.
 pub const ROW_HASH_NAME: &str = "DB_ROW_HASH_";
 
 /// The columns of every sequence, which is a table of one row in the binlog.
@@ -31,34 +35,34 @@ impl Column {
         self.column_type.as_deref().is_some_and(|kind| kind.ends_with(words))
     }
 
-    /// Whether the column says since when a row is as it is.
+    /// Whether this is the `ROW START` column of a system-versioned table.
     pub fn is_row_start(&self) -> bool {
         self.ends_as(ROW_START)
     }
 
-    /// Whether the column says until when a row was as it is.
+    /// Whether this is the `ROW END` column of a system-versioned table.
     pub fn is_row_end(&self) -> bool {
         self.ends_as(ROW_END)
     }
 
-    /// Whether the server fills it by itself, with what means nothing elsewhere.
+    /// Whether the server fills the column itself, with values that mean nothing on another server.
     pub fn is_system(&self) -> bool {
         [ROW_START, ROW_END, ROW_HASH].iter().any(|end| self.ends_as(end))
     }
 }
 
-/// Whether users see the column. They do not see those that servers keep for themselves.
+/// Whether users can see the column. Servers hide their internal columns.
 pub fn is_shown(column: &Column) -> bool {
     !column.is_system() && !column.name.starts_with("!hidden!")
 }
 
 impl TableVersion {
-    /// Whether the server keeps what its rows were.
+    /// Whether the table is system-versioned.
     pub fn is_versioned(&self) -> bool {
         self.columns.iter().any(Column::is_row_end)
     }
 
-    /// Whether it is no table but a sequence.
+    /// Whether this is a sequence and not a real table.
     pub fn is_sequence(&self) -> bool {
         self.primary_key.is_empty() && self.columns.iter().map(|column| column.name.as_str()).eq(SEQUENCE)
     }

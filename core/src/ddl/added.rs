@@ -1,7 +1,9 @@
-//! The default that a column was added with.
+//! Computes the default that a column had when it was added, which is sent to targets in place of its current
+//! default.
 //!
-//! While only one site has a column, a value need not travel if the other site's rows will get it from the same `ADD COLUMN`.
-//! The column's present default does not tell: migrations add a column with one default, and then drop or change it.
+//! While only one site has a column, a value need not be replicated if the other site's rows will get it from
+//! the same `ADD COLUMN`. The column's current default cannot be used to decide that, because migrations
+//! often add a column with one default, and then drop or change it.
 
 use std::borrow::Borrow;
 
@@ -14,15 +16,16 @@ use crate::flavour::Flavour;
 const NUMBERS: [&str; 8] =
     ["tinyint", "smallint", "mediumint", "int", "bigint", "decimal", "float", "double"];
 
-/// For [`Column::default`], as MariaDB prints one; in parentheses what no value is known to equal. Without the `filling` of
-/// a statement that added the column, its present default stands in.
+/// The value for [`Column::default`], in the form that MariaDB prints. A default in parentheses is not known
+/// to equal any value. Without the `filling` of the statement that added the column, the current default is
+/// used.
 pub fn default_as_added<E: Borrow<CatalogEntry>>(
     catalog: &[E],
     filling: Option<Filling>,
     column: &Column,
 ) -> Option<String> {
     let present = column.default.as_deref();
-    // A server may give a TIMESTAMP this default unasked.
+    // A server may give a TIMESTAMP this default implicitly.
     if present.is_some_and(|default| default.to_ascii_lowercase().starts_with("current_timestamp")) {
         return column.default.clone();
     }
@@ -41,7 +44,7 @@ pub fn default_as_added<E: Borrow<CatalogEntry>>(
         Filling::Zero if NUMBERS.contains(&kind.name) || ["char", "varchar", "bit"].contains(&kind.name) => {
             as_printed(zero(kind.name)?, column, kind.name)
         }
-        // Strict servers refuse some of these as defaults. Without one, only NULL is taken for it.
+        // Strict servers refuse some of these values as defaults. Without a default, only NULL would match.
         Filling::Zero => column.nullable.then(|| format!("({})", zero(kind.name).unwrap_or("''"))),
         Filling::Now { decimals } => Some(format!("(NOW({decimals}))")),
         Filling::Computed(expression) => Some(format!("({expression})")),
@@ -57,7 +60,7 @@ fn as_printed(literal: &str, column: &Column, type_name: &str) -> Option<String>
     };
     let plain = match (unquoted(literal), type_name) {
         (_, "bit") => bits(literal).or(literal.parse().ok()).map(|bits| format!("b'{bits:b}'")),
-        // It was meant in the zone of its session, and the server's default is in UTC as values are.
+        // The literal is in its session's time zone, but values and the server's default are in UTC.
         (Some(text), "timestamp")
             if !column.default.as_ref().is_some_and(|default| default.contains(&text)) =>
         {
@@ -70,7 +73,8 @@ fn as_printed(literal: &str, column: &Column, type_name: &str) -> Option<String>
     Some(plain.unwrap_or_else(|| format!("({literal})")))
 }
 
-/// Of one text between quotes. None also where it has a backslash, whose meaning is up to the session.
+/// The contents of a single quoted string. Returns `None` if it has a backslash, whose meaning depends on the
+/// session.
 pub(crate) fn unquoted(literal: &str) -> Option<String> {
     let quote = literal.get(..1).filter(|first| ["'", "\""].contains(first))?;
     let (inside, doubled) = (literal[1..].strip_suffix(quote)?, quote.repeat(2));
@@ -82,7 +86,7 @@ pub(crate) fn bits(literal: &str) -> Option<u64> {
     u64::from_str_radix(literal.strip_prefix("b'")?.strip_suffix('\'')?, 2).ok()
 }
 
-/// Whether it is negative, and the digits that count before its point and behind it.
+/// Splits a number into whether it is negative, and its significant digits before and after the point.
 pub(crate) fn digits(number: &str) -> Option<(bool, &str, &str)> {
     let size = number.strip_prefix('-').unwrap_or(number);
     let (whole, fraction) = size.split_once('.').unwrap_or((size, ""));

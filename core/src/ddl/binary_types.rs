@@ -1,10 +1,13 @@
-//! What a column is that the binlog calls BINARY: that, or one of MariaDB's [`ADDRESSES`].
+//! Finds the real type of a column that the binlog shows as BINARY. It can also be one of MariaDB's
+//! [`ADDRESSES`].
 //!
-//! The server is asked when a row is read, and may have altered the table by then. So the type is followed through the schema
-//! history: from a statement or from earlier rows, under each name that the column and its table have had.
+//! The server is asked only when a row is read, and the table may have been altered by then. So the type is
+//! tracked through the catalog, from a statement or from earlier rows, across renames of the column and its
+//! table.
 //!
-//! A [`Lineage`](super::lineage::Lineage) cannot tell it. That stays with a table's name, and takes a tool's run for the one `ALTER`
-//! that other sites get; a type goes with the table that is renamed, a tool's copy too.
+//! A [`Lineage`](super::lineage::Lineage) cannot be used for this. It treats the run of an online schema
+//! change tool as one `ALTER` of the real table, whereas a type must follow every renamed table, including a
+//! tool's copy.
 
 use std::collections::BTreeMap;
 
@@ -18,15 +21,16 @@ use crate::scn::Scn;
 use crate::tables::{NameCase, TableName};
 use crate::transaction::DdlKind;
 
-/// Of all tables, by their names in lower case.
+/// The tracked types of all tables, by their names in lower case.
 #[derive(Debug, Default)]
 pub struct BinaryTypes {
     tables: BTreeMap<TableName, TypedColumns>,
     last_statement: Option<Scn>,
 }
 
-/// The last such type that each column had, by its name in lower case; None: it is there, and had none. It outlasts an `ALTER`
-/// to another type, as rows of a site that has yet to run that are passed on in the old one.
+/// The last such type of each column, by its name in lower case, or `None` if the column never had one. It is
+/// kept after an `ALTER` to another type, because rows from a site that has not run that `ALTER` are relayed
+/// with the old type.
 #[derive(Debug, Clone, Default)]
 struct TypedColumns(BTreeMap<String, Option<&'static str>>);
 
@@ -43,7 +47,8 @@ impl BinaryTypes {
                     );
                 }
             }
-            // A second one at its SCN sums up the run of a tool, whose own statements were followed.
+            // A second statement at the same SCN summarizes a tool's run, whose own statements were already
+            // processed.
             CatalogItem::Ddl { schema, statement } => {
                 if self.last_statement.replace(entry.began) != Some(entry.began) {
                     self.run(schema, statement);
@@ -53,7 +58,7 @@ impl BinaryTypes {
         }
     }
 
-    /// The name of the type; None: nothing tells.
+    /// The name of the column's type, if it is known.
     pub fn of(&self, table: &TableName, column: &str) -> Option<&'static str> {
         *self.tables.get(&lowered(table))?.0.get(&column.to_lowercase())?
     }
@@ -113,7 +118,7 @@ impl TypedColumns {
         *known = ADDRESSES.into_iter().chain(["binary"]).find(|name| Some(*name) == type_name).or(*known);
     }
 
-    /// All at once: each edit names a column as it was called before the statement.
+    /// Applies all edits together, because each uses the column's name from before the statement.
     fn alter(&mut self, edits: Vec<ColumnEdit>) {
         let mut named = Vec::new();
         for ColumnEdit { name, is_conditional, kind } in edits {

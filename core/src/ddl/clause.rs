@@ -1,8 +1,9 @@
-//! What one clause of an `ALTER TABLE` does to the rows that are there, and to those that are under way.
+//! Classifies one clause of an `ALTER TABLE` by its effect on existing rows, and on rows that are still being
+//! replicated.
 
 use crate::binlog::sql::{SqlToken, Words};
 
-/// The time of the statement, which another site can be told.
+/// Functions that return the statement's time, which another site can reproduce.
 pub(super) const NOW: [&str; 4] = ["CURRENT_TIMESTAMP", "NOW", "LOCALTIME", "LOCALTIMESTAMP"];
 
 /// Functions that give other values at another site, or a moment later.
@@ -18,13 +19,14 @@ pub(super) enum Clause {
     /// `LOCK` and `ALGORITHM`.
     Hint,
     Index,
-    /// Defaults, comments, constraints that go, foreign keys that only refuse: no row changes by it.
+    /// A clause that changes no row: a default, a comment, a dropped constraint, or a foreign key without a
+    /// referential action.
     Rule,
     AddColumn(FillKind),
     DropColumn(String),
-    /// Type or name.
+    /// Changes the column's type or name.
     ChangeColumn(String),
-    /// The character set of all columns.
+    /// Converts the character set of all columns.
     Convert,
     PrimaryKey,
     RenameTable,
@@ -34,7 +36,7 @@ pub(super) enum Clause {
     Other,
 }
 
-/// What a new column holds in the rows that are there.
+/// The kind of value that a new column gets in existing rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FillKind {
     Constant,
@@ -42,9 +44,9 @@ pub(super) enum FillKind {
     Volatile,
 }
 
-/// Several where columns are added in parentheses.
+/// Classifies a clause. The result has several entries if columns are added in parentheses.
 pub(super) fn read(mut words: Words<'_>) -> Vec<Clause> {
-    // What partitions a table follows the last clause without a comma.
+    // A partitioning clause follows the last clause without a comma.
     let removes = |(one, next): (&SqlToken, &SqlToken)| one.is("REMOVE") && next.is("PARTITIONING");
     if words.behind("PARTITION").is_some() || words.tokens().zip(words.tokens().skip(1)).any(removes) {
         return vec![Clause::Partitioning, read_one(words)];
@@ -74,7 +76,7 @@ pub(super) fn renames_table(mut words: Words<'_>) -> bool {
     words.table("").is_some() && words.is_empty()
 }
 
-/// What an `ADD` adds, each from its first word on.
+/// If this is an `ADD`, returns the definition of each item that it adds.
 pub(super) fn added<'a>(words: &mut Words<'a>) -> Option<Vec<Words<'a>>> {
     words.accept(&["ADD"]).then(|| {
         words.skip(&["COLUMN", "IF", "NOT", "EXISTS"]);
@@ -150,13 +152,13 @@ fn sets(reference: Words<'_>) -> bool {
     reference.behind("SET").is_some()
 }
 
-/// From its type on.
+/// Classifies a column definition, which starts at its type.
 fn column(words: Words<'_>) -> Clause {
     let has = |keyword: &str| words.behind(keyword).is_some();
     if has("KEY") && !has("UNIQUE") { Clause::PrimaryKey } else { Clause::AddColumn(fill_of(words)) }
 }
 
-/// Of a column's definition, from its type on.
+/// The kind of value that a new column gets. Its definition starts at its type.
 fn fill_of(words: Words<'_>) -> FillKind {
     let is_volatile = |word: Words<'_>| {
         word.text().starts_with('@') || VOLATILE.split_whitespace().any(|name| word.begins(&[name]))
@@ -169,14 +171,15 @@ fn fill_of(words: Words<'_>) -> FillKind {
     }
 }
 
-/// What stands behind `DEFAULT` in a column's definition, without parentheses around it.
+/// The expression after `DEFAULT` in a column definition, without enclosing parentheses.
 pub(super) fn default_of(definition: Words<'_>) -> Option<Words<'_>> {
     let mut words = definition.behind("DEFAULT")?;
     if let Some(expression) = words.group() {
         return Some(expression);
     }
     let begins = words;
-    // The pieces of a number, a function with its arguments, or a text behind its character set.
+    // Collect the tokens of a number, of a function with its arguments, or of a string with its character set
+    // introducer.
     let mut end = words.take(1);
     while !words.is_empty() {
         let is_text = words.tokens().next() == Some(&SqlToken::Text);

@@ -1,4 +1,5 @@
-//! What a statement does to the columns of a table.
+//! Parses an `ALTER TABLE` into the columns that it adds, drops, renames or redefines. The code that tracks
+//! the history of columns builds on this.
 
 use super::clause::{self, Clause, added, is_column};
 use super::filling::Filling;
@@ -7,9 +8,9 @@ use crate::tables::{NameCase, TableName};
 
 #[derive(Debug)]
 pub(super) enum TableEdit {
-    /// What was done to an earlier table of its name counts no more.
+    /// A new table. The history of an earlier table with this name no longer applies.
     Create,
-    /// All at once: each names a column as it was called before the statement.
+    /// The edits apply together, so each uses the column's name from before the statement.
     Alter(Vec<ColumnEdit>),
 }
 
@@ -43,7 +44,7 @@ pub(super) struct Redefinition {
 }
 
 impl TableEdit {
-    /// With the table's name in lower case. `schema` is the session's.
+    /// Returns the table's name in lower case, and the edit. `schema` is the session's default schema.
     pub fn read(schema: &str, statement: &str) -> Option<(TableName, TableEdit)> {
         let tokens = placed_tokens(statement);
         let mut words = Words::new(statement, &tokens);
@@ -99,7 +100,8 @@ fn change(mut words: Words<'_>) -> Option<(&str, EditKind)> {
     Some((name, EditKind::Change { to, definition }))
 }
 
-/// Of a column's definition, from behind its name; in lower case, and for a synonym the one that servers print.
+/// The type in a column definition that starts after the column's name. It is in lower case, and a synonym is
+/// replaced by the name that servers print.
 pub(super) fn type_name(mut definition: Words<'_>) -> Option<String> {
     definition.accept(&["NATIONAL"]);
     let name = definition.name()?.to_lowercase();

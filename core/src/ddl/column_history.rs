@@ -1,7 +1,8 @@
-//! What a target has to know of a column's `ALTER`s at the source, while its own table is not like the source's.
+//! The history of a column's `ALTER`s at the source, which a target needs while its own table has a different
+//! definition.
 //!
-//! The peer protocol has no field for it, so it travels as a comment behind the column's default. A build that does not know
-//! the comment takes no value for that default, and waits where it lacks the column.
+//! The peer protocol has no field for it, so it is sent as a comment after the column's default. A build that
+//! does not know the comment matches no value with that default, and waits if it lacks the column.
 
 use std::borrow::Borrow;
 
@@ -17,8 +18,9 @@ use crate::time::Micros;
 const OPENS: &str = " /* weft ";
 const CLOSES: &str = " */";
 
-/// The entry for rows behind `after`, with its columns' histories and the defaults that they were added with. `lingers_until`
-/// says until when rows may mean the column that gave up its name at an SCN.
+/// Adds the columns' histories, and the defaults that they were added with, to the entry for rows after
+/// `after`. For a column that gave up its name at an SCN, `lingers_until` returns until when rows may still
+/// use that name for it.
 pub fn with_histories<E: Borrow<CatalogEntry>>(
     catalog: &[E],
     mut entry: CatalogEntry,
@@ -26,14 +28,15 @@ pub fn with_histories<E: Borrow<CatalogEntry>>(
     lingers_until: &dyn Fn(Scn) -> Micros,
 ) -> CatalogEntry {
     if let CatalogItem::Table(table) = &mut entry.what {
-        // A version outlasts statements that leave no trace in it.
+        // A table version stays in use across statements that do not change it.
         let then = entry.began.max(after);
         let catalog = history_of(catalog, &table.name, then);
         let lineage = Lineage::of(&catalog, &table.name, then);
         for column in &mut table.columns {
             let life = lineage.column(&column.name, then);
             column.default = default_as_added(&catalog, life.and_then(|life| life.filling.clone()), column);
-            // So that a build that knows no histories does without it too. Others undo that: `as_received`.
+            // The flag lets a build that knows no histories do without the column too. Newer builds undo it
+            // in `as_received`.
             let is_only_dropped = !column.generated && life.is_some_and(|life| life.name().is_none());
             column.generated |= is_only_dropped;
             let (before, since): (Vec<&Vacancy>, Vec<&Vacancy>) =
@@ -52,7 +55,8 @@ pub fn with_histories<E: Borrow<CatalogEntry>>(
     entry
 }
 
-/// A table as a source has told it, with no column generated but those that its server computed.
+/// Restores a table that was received from a source, so that only columns that the server computes are
+/// flagged as generated.
 pub fn as_received(mut table: TableVersion) -> TableVersion {
     for column in table.columns.iter_mut().filter(|column| column.generated) {
         column.generated = !ColumnHistory::told(column).1.is_only_dropped;
@@ -60,7 +64,7 @@ pub fn as_received(mut table: TableVersion) -> TableVersion {
     table
 }
 
-/// Whether a target that lacks this column of a source does without: it can be computed again, or the source has dropped it.
+/// Whether a target may lack this column, because it is generated or the source has dropped it.
 pub fn is_dispensable(column: &Column) -> bool {
     column.generated || ColumnHistory::told(column).1.is_only_dropped
 }
@@ -68,19 +72,21 @@ pub fn is_dispensable(column: &Column) -> bool {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ColumnHistory {
-    /// The newest first. A target that lacks the column may have it under one of these: then NULL has to wait too.
+    /// The column's earlier names, newest first. A target that lacks the column may have it under one of
+    /// these, in which case even a NULL must wait.
     pub former_names: Vec<String>,
-    /// The name of the type that it has from an `ALTER`, unless a later one made it anything but a string of any length. A target
-    /// with another type may have that `ALTER` before it, which is to give each value back as it was written. The rows do not tell
-    /// the type: those that a mark [carries](crate::mark::Mark::carried) have that of the site they came from.
+    /// The type that an `ALTER` gave the column, unless a later one changed it to anything but a
+    /// variable-length string. A target with another type may still have to run that `ALTER`, after which
+    /// each value must be as it was written. The rows do not show the type, because those that a mark
+    /// [carries](crate::mark::Mark::carried) have the type of their origin.
     pub retyped_to: Option<String>,
-    /// The oldest first, but for those that another column has had too.
+    /// The column's later names, oldest first, except those that another column has had too.
     pub later_names: Vec<String>,
-    /// Its last `ALTER` came before the rows, and does not have it computed.
+    /// Whether the column's last `ALTER` preceded the rows, and declared it as not generated.
     pub is_declared_plain: bool,
-    /// It was dropped since, and is not generated: the rows have all its values.
+    /// Whether the column was dropped later but is not generated, so the rows have all its values.
     pub is_only_dropped: bool,
-    /// How often its name went to another column before the rows.
+    /// How often the column's name passed to another column before the rows.
     pub handovers_before: usize,
     pub handovers_since: usize,
     /// Rows from before this time wait for a target that has not handed the name over as often.
@@ -93,8 +99,8 @@ pub struct ColumnHistory {
     pub has_former_key: bool,
 }
 
-/// Has the target find the table's rows by the key that they have, although it has given the table another primary key since.
-/// See [`crate::sink::rekey`].
+/// Makes the target find the table's rows by their existing key, although it has since given the table
+/// another primary key. See [`crate::sink::rekey`].
 pub fn keep_former_key(table: &mut TableVersion) {
     edit_first(table, |history| history.has_former_key = true);
 }
@@ -144,12 +150,12 @@ impl ColumnHistory {
         }
     }
 
-    /// A name that the column had, and the table has.
+    /// A former name of the column that `table` still has.
     pub fn former_name_in(&self, table: &TableVersion) -> Option<String> {
         self.former_names.iter().find(|name| table.column(name).is_some()).cloned()
     }
 
-    /// Puts it behind the column's default.
+    /// Appends the history to the column's default, as a comment.
     pub fn tell(&self, column: &mut Column) {
         if *self != ColumnHistory::default() {
             let default = column.default.as_deref().unwrap_or("NULL");
@@ -159,7 +165,7 @@ impl ColumnHistory {
         }
     }
 
-    /// The reverse: the default of a column as a source has told it, and what stood behind that.
+    /// Splits the default of a received column into the real default and the history.
     pub fn told(column: &Column) -> (Option<&str>, ColumnHistory) {
         let told = column.default.as_deref();
         let parted = told.and_then(|told| {

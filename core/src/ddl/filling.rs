@@ -1,8 +1,8 @@
-//! What a new column holds in rows that were written without it.
+//! The value that a new column gets in rows that were written without it.
 //!
-//! Until an `ALTER` reaches the other site, that one inserts rows without the new column. There they get what the `ALTER`
-//! gives to all rows; so they must get the same here, which is not the column's default where that is the time, or was
-//! changed since.
+//! Until an `ALTER` reaches another site, that site inserts rows without the new column. The `ALTER` later
+//! gives those rows its initial value, so they must get the same value at every site. That is not the
+//! column's current default if the default is the current time, or has been changed since.
 
 use super::clause::{default_of, is_now};
 use crate::binlog::sql::{SqlToken, Words};
@@ -10,20 +10,20 @@ use crate::paste::is_one_expression;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Filling {
-    /// As SQL.
+    /// A literal, as SQL.
     Literal(String),
-    /// The time of the statement, to so many digits of a second.
+    /// The time of the statement, with this many fractional digits.
     Now { decimals: usize },
-    /// It named no default, and took no NULL: the least value of its type.
+    /// The column has no default and is NOT NULL, so it gets the implicit default of its type.
     Zero,
-    /// It named no default.
+    /// The column has no default and is nullable.
     Null,
-    /// By this expression, for each row.
+    /// This expression is evaluated for each row.
     Computed(String),
 }
 
 impl Filling {
-    /// Of a column's definition, from its type on; None: it has the rows numbered.
+    /// Parses a column definition that starts at its type. Returns `None` for an AUTO_INCREMENT column.
     pub(super) fn read(definition: Words<'_>) -> Option<Filling> {
         if definition.behind("AUTO_INCREMENT").is_some() || definition.begins(&["SERIAL"]) {
             return None;

@@ -1,9 +1,10 @@
-//! What the target has run itself on a table, beside what its source knew of.
+//! Compares a source's DDL statement with the statements that the target has run itself on the same table.
 //!
-//! The source's stream brings each statement of the target back, signed, once the source has run it. A statement of the
-//! target's history is *accounted for* when it has come by so, or was paired with one that did, be that a third site's.
-//! Whatever stands behind the last of those was run without the source's knowledge: the same statement, where a script was
-//! run at both sites, or another one.
+//! Once the source has run a statement of the target, that statement comes back, signed, in the source's
+//! binlog. A statement in the target's history is *accounted for* when it has come back, or was paired with
+//! one that has, which may be a third site's. Any statement after the last of those was run without the
+//! source's knowledge. It is either the same statement, if a script was run at both sites, or a conflicting
+//! one.
 
 use std::borrow::Borrow;
 use std::collections::BTreeSet;
@@ -16,7 +17,8 @@ use crate::instance::InstanceId;
 use crate::scn::Scn;
 use crate::tables::{NameCase, TableName, WEFT_SCHEMA};
 
-/// For so long a statement of the target waits for its like: a day, in microseconds.
+/// How long a statement of the target can be paired with the same statement from the source: a day, in
+/// microseconds.
 pub const PAIRED_WITHIN_US: u64 = 86_400 * 1_000_000;
 
 /// The target's statements on some tables, the oldest first.
@@ -25,22 +27,23 @@ pub struct TableHistory {
     statements: Vec<(StatementId, SchemaChange)>,
 }
 
-/// What a history says of a statement.
+/// How a source's statement relates to the target's own history.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Precedent {
     #[default]
     None,
-    /// That very one was run here.
+    /// This very statement has run at the target.
     Itself,
-    /// One that says the same was.
+    /// An equivalent statement has run at the target.
     Twin(StatementId),
-    /// The table was altered in another way by this, which the source had not run: it came later, or was left out there.
+    /// The target altered the table differently with this statement, which the source had not run. It reached
+    /// the source later, or was skipped there.
     Rival(StatementId, String),
 }
 
 impl TableHistory {
-    /// Behind `since`, and since statements are replicated into the instance: what was done by hand before has no
-    /// word from the source.
+    /// Collects the statements after `since`, and after DDL replication into the instance began. The source
+    /// never confirms statements that were run by hand before that.
     pub fn of<E: Borrow<CatalogEntry>>(
         catalog: &[E],
         (target, since): (InstanceId, Scn),
@@ -56,7 +59,8 @@ impl TableHistory {
             if ddl.tables == [TableName::new(WEFT_SCHEMA, "ddl")] {
                 statements.clear();
             } else if ddl.tables.iter().any(|name| tables.contains(&fold(name))) {
-                // What a tool's last step stands for follows it.
+                // The statement that summarizes a tool's run replaces the tool's last step, which has the
+                // same SCN.
                 if std::mem::replace(&mut newest, entry.began) == entry.began {
                     statements.pop();
                 }
@@ -72,7 +76,7 @@ impl TableHistory {
         self.statements.iter().map(|(id, _)| *id)
     }
 
-    /// Whether the last thing that was done to the table here was to drop it.
+    /// Whether the target's last statement on the table dropped it.
     pub fn ends_with_drop(&self) -> bool {
         self.statements.last().is_some_and(|(_, last)| last.verb == Verb::Drop)
     }
@@ -97,7 +101,7 @@ impl TableHistory {
         let names = |change: &SchemaChange| -> BTreeSet<TableName> {
             change.tables().map(|name| NameCase::Ignored.name(name.clone())).collect()
         };
-        // Each TRUNCATE takes other rows.
+        // Each TRUNCATE deletes different rows, so two are never equivalent.
         let says_the_same = |other: &SchemaChange| {
             other.wording == change.wording && names(other) == names(change) && other.verb != Verb::Truncate
         };

@@ -1,4 +1,5 @@
-//! What a statement does to the rows of its tables, to their identity, and to applications that write to them.
+//! The effects of a DDL statement: whether it deletes rows, changes their keys, or blocks applications that
+//! write to its tables.
 
 use super::clause::{Clause, FillKind};
 use super::lineage::movement::net_renames;

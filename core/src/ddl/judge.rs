@@ -1,21 +1,21 @@
-//! Whether the target runs a statement by itself.
+//! Decides whether a target runs a replicated DDL statement automatically, or holds it for an operator.
 //!
-//! | statement | one way | two ways |
+//! | statement | one-way channel | two-way channel |
 //! |---|---|---|
 //! | one that deletes no rows, such as `CREATE TABLE`, `RENAME TABLE` and most `ALTER`s | runs | runs |
 //! | the same, if it would block writes to a table above `ddl_rows_max` | held | held |
 //! | an `ALTER` or a rename of a table that the target has altered at the same time | runs | held |
 //! | one that would delete rows, where the target has none | runs | held |
 //! | a column that each server fills by itself, in a table that has rows and no key or a new key | runs | held |
-//! | `TRUNCATE`, `DROP TABLE` | runs, unless the fuse holds it | held |
-//! | partitions that go, `ALTER IGNORE`, `CREATE OR REPLACE`, `DROP DATABASE`, a dropped column of the key | held | held |
+//! | `TRUNCATE`, `DROP TABLE` | runs, unless the mass-delete guard holds it | held |
+//! | dropped partitions, `ALTER IGNORE`, `CREATE OR REPLACE`, `DROP DATABASE`, a dropped column of the key | held | held |
 //! | one that moves rows into or out of the channel | held | held |
 //!
-//! Two ways, an application may write a row between the count and the statement. Only `LOCK TABLES` could prevent that, and
-//! Weft's account need not have that privilege.
+//! On a two-way channel, an application may write a row between the count and the statement. Only `LOCK
+//! TABLES` could prevent that, and Weft's account need not have that privilege.
 //!
-//! Only the server knows whether most `ALTER`s block writes. On a large table they [run with](super::statement::Locking)
-//! `LOCK=NONE`, and are held if the server refuses that.
+//! Only the server knows whether most `ALTER`s block writes. On a large table they [run
+//! with](super::statement::Locking) `LOCK=NONE`, and are held if the server refuses that.
 
 use super::history::Precedent;
 use super::row_move::Crossing;
@@ -32,7 +32,7 @@ use crate::stop::{Reason, StopCode};
 use crate::tables::TableFilter;
 use crate::transaction::DdlKind;
 
-/// What is known where a statement is judged.
+/// The facts about the channel and the target that the decision needs.
 #[derive(Debug, Clone)]
 pub struct Circumstances<'a> {
     /// The full names of the instances.
@@ -41,14 +41,15 @@ pub struct Circumstances<'a> {
     /// Applications write at the target too.
     pub two_way: bool,
     pub tables: &'a TableFilter,
-    /// None: the statement came without its event.
+    /// `None` if the statement arrived without its query event.
     pub settings: Option<&'a SessionSettings>,
     /// The columns of the primary key at the target, and whether each has a collation.
     pub key: &'a [(String, bool)],
     pub precedent: &'a Precedent,
-    /// It takes more rows than the channel's fuse allows.
+    /// Whether the statement deletes more rows than the channel's mass-delete guard allows.
     pub blows_fuse: bool,
-    /// For a statement that would delete rows or a column of their key, or confuse rows: whether the target has any.
+    /// Whether the target has any rows. This matters for a statement that deletes rows, drops a key column,
+    /// or makes rows unmatchable.
     pub has_rows: bool,
     /// The channel's `ddl_rows_max`, if the statement may block writes to a table with more rows.
     pub exceeded_limit: Option<u64>,
@@ -104,7 +105,7 @@ fn unrunnable(change: &SchemaChange, settings: Option<&SessionSettings>) -> Opti
         let unknown = || Some(because("the settings of the session that ran the statement are not known"));
         return lacking_rows(change).or_else(unknown);
     };
-    // It is run in UTF-8: bytes behind the name of a character set would be others.
+    // The statement runs in UTF-8, so a string with a character set introducer would get different bytes.
     let client = settings.collations.and_then(|collations| charset::of_collation(collations.client));
     let has_raw_bytes = || {
         let is_named =
@@ -183,7 +184,8 @@ pub fn blocks_writes(target: &str, limit: u64) -> String {
     )
 }
 
-/// The command that does at another site what a tool did at the source; None: no tool did.
+/// The command that repeats at another site what a schema change tool did at the source, or `None` if no tool
+/// was used.
 pub fn tool_command(change: &SchemaChange) -> Option<String> {
     let (Verb::Alter { text, .. }, Some(tool)) = (&change.verb, change.tool()) else { return None };
     let table = change.tables().next()?;

@@ -1,7 +1,8 @@
-//! Which column had which name when, by the `ALTER`s of one site.
+//! Tracks which column of a table had which name at which SCN, from the `ALTER`s of one site.
 //!
-//! A name does not tell a column: a migration may hand it over to another one, by `DROP a` and `ADD a`, or by renaming. Sites
-//! that run the same migrations agree on how often that was done, and so on which column a row means.
+//! A name does not identify a column, because a migration may hand it over to another column, by `DROP a` and
+//! `ADD a` or by renaming. Sites that run the same migrations agree on how often that happened, and therefore
+//! on which column a row refers to.
 
 pub mod movement;
 pub mod provenance;
@@ -19,7 +20,8 @@ use crate::catalog::{CatalogEntry, CatalogItem, is_same_column};
 use crate::scn::Scn;
 use crate::tables::{NameCase, TableName};
 
-/// How long after a column gave up its name other sites may still write it so: a day, in microseconds.
+/// For how long after a column gave up its name other sites may still write it under that name: a day, in
+/// microseconds.
 pub const NAME_LINGERS_US: u64 = 86_400 * 1_000_000;
 
 /// The columns of one table that statements have named.
@@ -31,14 +33,15 @@ pub struct Lineage {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ColumnLife {
-    /// Each with the SCN from which it had it, the oldest first; None: it was dropped.
+    /// The column's names, oldest first, each with the SCN from which it applied. `None` means that the
+    /// column was dropped.
     pub names: Vec<(Scn, Option<String>)>,
-    /// None: it is older than the history, or had its rows numbered.
+    /// `None` if the column is older than the catalog, or is AUTO_INCREMENT.
     pub filling: Option<Filling>,
     pub definitions: Vec<(Scn, Redefinition)>,
 }
 
-/// A column gave up a name.
+/// Records that a column gave up a name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Vacancy {
     name: String,
@@ -50,7 +53,7 @@ pub struct Vacancy {
 }
 
 impl ColumnLife {
-    /// None: it was dropped.
+    /// The current name, or `None` if the column was dropped.
     pub fn name(&self) -> Option<&str> {
         self.names.last()?.1.as_deref()
     }
@@ -61,7 +64,7 @@ impl ColumnLife {
 }
 
 impl Lineage {
-    /// Of the table that had this name `then`, with what became of it later under that name.
+    /// The lineage of the table that had this name at `then`, including its later changes under that name.
     pub fn of<E: Borrow<CatalogEntry>>(catalog: &[E], table: &TableName, then: Scn) -> Arc<Lineage> {
         let is_later_table = |entry: &CatalogEntry| {
             entry.began > then
@@ -86,7 +89,7 @@ impl Lineage {
         self.vacancies.iter().rfind(|one| is_same_column(&one.name, name))
     }
 
-    /// What that column is called now; None: it was dropped.
+    /// The current name of the column that gave up the name, or `None` if it was dropped.
     pub fn name_after(&self, vacancy: &Vacancy) -> Option<&str> {
         self.columns[vacancy.column].name()
     }
@@ -97,8 +100,8 @@ impl Lineage {
         name.is_none().then_some(*scn)
     }
 
-    /// What the statement that added the column gave to the rows that were there, and its SCN; None: the history has no such
-    /// statement, or it had the rows numbered.
+    /// The SCN of the statement that added the column, and the value that it gave to existing rows. Returns
+    /// `None` if the catalog has no such statement, or the column is AUTO_INCREMENT.
     pub fn filling(&self, name: &str) -> Option<(Scn, Filling)> {
         let column = &self.columns[self.holder(name)?];
         Some((column.names[0].0, column.filling.clone()?))
@@ -139,7 +142,8 @@ impl Lineage {
                 EditKind::Add { filling, .. } => added.push((name, filling, is_conditional)),
                 _ if is_conditional && self.has(&name, seen) == Some(false) => {}
                 EditKind::Drop => renamed.push((self.named(&name), name, None)),
-                // It changes nothing at the server: an operator says so that the names mean the same at all sites.
+                // Renaming a column to its own name changes nothing at the server. Operators use it to
+                // declare that the names mean the same at all sites.
                 EditKind::Change { to, definition: None } if to == name => {
                     self.vacancies.retain(|one| one.handed_over.is_none());
                 }
@@ -173,7 +177,7 @@ impl Lineage {
         }
     }
 
-    /// None: nothing tells.
+    /// Whether the table has the column, or `None` if that is unknown.
     fn has(&self, name: &str, seen: Option<&[String]>) -> Option<bool> {
         match (self.holder(name), self.vacancy(name)) {
             (None, None) => seen.map(|seen| seen.iter().any(|one| is_same_column(one, name))),
@@ -181,7 +185,8 @@ impl Lineage {
         }
     }
 
-    /// One that no statement has named yet was always there.
+    /// The index of the column with this name. A column that no statement has named is assumed to have always
+    /// existed.
     fn named(&mut self, name: &str) -> usize {
         self.holder(name).unwrap_or_else(|| self.push(Scn::ZERO, name, None))
     }
@@ -196,7 +201,7 @@ impl Lineage {
     }
 }
 
-/// Those of all tables, by their names in lower case.
+/// The lineages of all tables, by their names in lower case.
 #[derive(Debug, Default)]
 pub struct Lineages(BTreeMap<TableName, KnownColumns>);
 
@@ -244,15 +249,17 @@ pub fn is_handed_over<E: Borrow<CatalogEntry>>(
     table: &TableName,
     within: RangeInclusive<Scn>,
 ) -> bool {
-    // Asked of every table behind every statement, so the whole history is read only for one that was altered.
+    // This is called for every table after every statement, so the whole catalog is read only for a table
+    // that was altered.
     let mut entries = catalog.iter().map(Borrow::borrow).filter(|entry| within.contains(&entry.began));
     let is_within = |one: &Vacancy| one.handed_over.is_some_and(|scn| within.contains(&scn));
     entries.any(|entry| edit_of(entry, table).is_some())
         && Lineage::of(catalog, table, *within.end()).vacancies.iter().any(is_within)
 }
 
-/// The versions and statements of the table that had this name `then`, also under its former names, and the formats that tell
-/// the flavour: less to read for each column.
+/// The catalog entries of the table that had this name at `then`, including those under its former names.
+/// Format entries are included, because they give the flavour. This shortens the list that is read for each
+/// column.
 pub(super) fn history_of<'a, E: Borrow<CatalogEntry>>(
     catalog: &'a [E],
     table: &TableName,
@@ -290,7 +297,7 @@ fn renames(entry: &CatalogEntry) -> Vec<(TableName, TableName)> {
     pairs
 }
 
-/// Those of them in which this is the old or the new name.
+/// The renames in which `table` is the old or the new name.
 fn renames_of(entry: &CatalogEntry, table: &TableName) -> Vec<(TableName, TableName)> {
     if !matches!(&entry.what, CatalogItem::Ddl { statement, .. } if may_name(statement, &table.table)) {
         return Vec::new();
@@ -310,7 +317,7 @@ fn edit_of(entry: &CatalogEntry, table: &TableName) -> Option<TableEdit> {
     (edited == NameCase::Ignored.name(table.clone())).then_some(edit)
 }
 
-/// Spares reading the statements of other tables.
+/// A quick test that avoids parsing the statements of other tables.
 fn may_name(statement: &str, table: &str) -> bool {
     let plain =
         table.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap_or_default().as_bytes();

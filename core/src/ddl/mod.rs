@@ -1,27 +1,27 @@
-//! Statements that change tables, on their way to other sites: what deletes no rows runs everywhere, and the
-//! rest waits for an operator.
+//! Analyzes DDL statements, and decides how they are replicated. In general, a statement that deletes no rows
+//! runs at all sites, and any other waits for an operator.
 //!
-//! | file | what |
+//! | file | contents |
 //! |---|---|
-//! | `clause` | what one clause of an `ALTER TABLE` does |
-//! | `statement` | what a whole statement does, and its text for another site |
-//! | `impact` | what it does to rows, to their keys, and to applications that write |
-//! | `origin` | where it was run first: Weft signs what it runs, so that nothing goes round |
-//! | `parents` | whether it may overtake changes of the tables that refer to its table |
-//! | `history` | whether the target has run it already, or another one at the same time |
-//! | `judge` | whether it runs or waits |
-//! | `zone` | in which time zone |
-//! | `settlement` | what becomes of it, and when it is done with although it is not run |
+//! | `clause` | classifies one clause of an `ALTER TABLE` |
+//! | `statement` | parses a whole statement, and builds the text that a target runs |
+//! | `impact` | a statement's effects on rows, on their keys, and on applications that write |
+//! | `origin` | the signature that shows where a statement first ran, which prevents loops |
+//! | `parents` | whether a statement may run before earlier changes of child tables |
+//! | `history` | whether the target has already run the statement, or a conflicting one |
+//! | `judge` | whether a statement runs or is held |
+//! | `zone` | the time zone in which it runs |
+//! | `settlement` | the outcomes of a statement, including those in which it need not run |
 //! | `row_move` | statements that move rows into or out of a channel without row events |
-//! | `doubt` | whether its tables must be compared afterwards |
-//! | `column_edit` | what it does to columns |
-//! | `lineage` | which column had which name when |
-//! | `binary_types` | what a column is that the binlog calls BINARY |
-//! | `filling` | what a new column holds in rows that were written without it |
-//! | `added` | the same as a default, for a target that lacks the column |
-//! | `column_history` | what else a target has to know of a column's `ALTER`s |
+//! | `doubt` | whether a statement's tables must be compared afterwards |
+//! | `column_edit` | the columns that a statement adds, drops or changes |
+//! | `lineage` | which column had which name at which SCN |
+//! | `binary_types` | the real type of a column that the binlog shows as BINARY |
+//! | `filling` | the value that a new column gets in rows that were written without it |
+//! | `added` | that value as a column default, for a target that lacks the column |
+//! | `column_history` | what else a target must know about a column's `ALTER`s |
 //! | `objects` | views, triggers, stored routines and events |
-//! | `tools` | gh-ost and pt-online-schema-change, whose whole run is one `ALTER` |
+//! | `tools` | gh-ost and pt-online-schema-change, whose whole run is replicated as one `ALTER` |
 
 pub mod added;
 pub mod binary_types;

@@ -1,15 +1,16 @@
-//! Stored objects: views, triggers, stored routines and events, for channels with `stored_objects = true`.
+//! Replicates stored objects, which are views, triggers, stored routines and events, for channels with
+//! `stored_objects = true`.
 //!
-//! Their statements take the path of other DDL. In a line, and in a copy, all objects of a schema go by
-//! [one name](TableName::stored_objects_of), so that they stay in order.
+//! Their statements are handled like other DDL. In a held-table queue and in a copy, all objects of a schema
+//! share [one name](TableName::stored_objects_of), so that they stay in order.
 //!
-//! | file | what |
+//! | file | contents |
 //! |---|---|
-//! | `scope` | which objects a channel has |
-//! | `statement` | what a statement does, and its text for another site |
-//! | `signature` | where a statement was run first |
+//! | `scope` | which objects belong to a channel |
+//! | `statement` | parses a statement, and builds the text that a target runs |
+//! | `signature` | where a statement first ran |
 //! | `history` | whether the target has changed the same object at the same time |
-//! | `definition` | objects as a server has them, and how they differ between two |
+//! | `definition` | the definitions of objects on a server, and how they differ between two servers |
 //! | `trigger` | whether a trigger would fire a second time at the target |
 
 pub mod definition;
@@ -61,7 +62,7 @@ impl ObjectKind {
     }
 }
 
-/// An object by its name. In a question, the name `*` stands for all objects of that kind in the schema.
+/// Identifies an object. In a request, the name `*` stands for all objects of that kind in the schema.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct StoredObject {
     pub kind: ObjectKind,

@@ -1,9 +1,11 @@
-//! Where a statement was run first.
+//! Signs replicated DDL statements with the instance and SCN where they first ran, so that they do not loop
+//! between sites.
 //!
-//! A statement is in no transaction, so no mark can go with it. Weft signs the text instead, which every binlog keeps,
-//! that of a native replica too: `/* weft from-1a2b3c4d-00001-… */ ALTER TABLE …`. Servers log `DROP TABLE` in words of
-//! their own, without comments: there the signature is the name of a table in the schema `weft` that is dropped if it
-//! exists, and never does. So whoever reads a statement knows its origin from it alone, wherever reading began.
+//! DDL runs outside any transaction, so no mark can accompany it. Weft signs the text instead, which every
+//! binlog keeps, including that of a native replica: `/* weft from-1a2b3c4d-00001-… */ ALTER TABLE …`.
+//! Servers rewrite `DROP TABLE` without its comments, so there the signature is the name of a nonexistent
+//! table in the schema `weft` that is dropped too. Any reader thus knows a statement's origin from the
+//! statement alone.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,10 +17,10 @@ use crate::transaction::Ddl;
 
 const SIGNED: &str = "/* weft ";
 
-/// Stands before what a copy runs at its target, where the source's table is so already.
+/// The prefix of statements that a copy runs at its target. The source's table already has that definition.
 pub const OF_A_COPY: &str = "/* weft copy */ ";
 
-/// Names a statement at all sites: the instance where a person ran it, and its SCN there.
+/// Identifies a statement at all sites: the instance where a user ran it, and its SCN there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct StatementId {
     pub origin: InstanceId,
@@ -26,7 +28,7 @@ pub struct StatementId {
 }
 
 impl StatementId {
-    /// None: a person ran it where it was logged.
+    /// The statement's signature, or `None` if a user ran it where it was logged.
     pub fn signed(ddl: &Ddl) -> Option<StatementId> {
         let mut dropped =
             ddl.tables.iter().filter(|name| name.schema == WEFT_SCHEMA).map(|name| &*name.table);
@@ -39,7 +41,7 @@ impl StatementId {
         statement.strip_prefix(SIGNED)?.split(' ').next()?.parse().ok()
     }
 
-    /// The statement under this signature, in the place of any that it had.
+    /// Returns the statement with this signature, which replaces any existing one.
     pub fn sign(self, statement: &str) -> String {
         let signed = statement.strip_prefix(SIGNED).and_then(|rest| rest.split_once("*/ "));
         format!("{SIGNED}{self} */ {}", signed.map_or(statement, |(_, text)| text))

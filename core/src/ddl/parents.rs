@@ -1,4 +1,5 @@
-//! What a statement on a table means for the tables that refer to it.
+//! Decides whether DDL on a parent table must wait for earlier changes of the tables whose foreign keys refer
+//! to it.
 
 use super::clause::Clause;
 use super::statement::{SchemaChange, Verb};

@@ -62,8 +62,9 @@ impl Crossing {
         Crossing::of(ddl, scn, |name| tables.chooses(name) || in_lower_case.chooses(name))
     }
 
-    /// None: the statement moves no rows, or only between tables for which `is_inside` holds. `scn` is the statement's, and
-    /// makes the names unique under which a substitute keeps tables that leave the channel.
+    /// Returns `None` if the statement moves no rows, or moves them only between tables for which `is_inside`
+    /// is true. `scn` is the statement's SCN. It makes the names unique under which a substitute keeps tables
+    /// that leave the channel.
     pub fn of(ddl: &Ddl, scn: Scn, is_inside: impl Fn(&TableName) -> bool) -> Option<Crossing> {
         let is_inside = |name: &TableName| !name.is_internal() && is_inside(name);
         let row_move = RowMove::read(ddl)?;

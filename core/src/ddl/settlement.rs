@@ -1,41 +1,43 @@
-//! What becomes of a statement at the target, and when it is done with although it is not run now.
+//! The possible outcomes of a replicated DDL statement at a target. A statement is *settled* once the
+//! direction has finished with it. This file also decides when one can be settled without running it.
 
 use super::history::Precedent;
 use super::origin::StatementId;
 
-/// What is on record of a statement of the direction.
+/// What the target has recorded about a statement of the direction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StatementRecord {
-    /// It was about to be run, when its tables had the definitions with this digest.
+    /// The statement was about to run, and its tables had definitions with this digest.
     Begun(String),
     Settled,
 }
 
-/// A statement that some direction into the target is done with.
+/// A statement that some direction into the target has settled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SettledStatement {
     /// See [`Settlement::twin`].
     pub twin: Option<StatementId>,
 }
 
-/// What became of a statement.
+/// The outcome of a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Settlement {
     Ran,
-    /// It changed nothing, or the table was so already.
+    /// The statement would change nothing, or the table already had that definition.
     Needless,
-    /// The table was so already, by this one of the target, which has other words.
+    /// This differently worded statement of the target already gave the table that definition.
     DoneBy(StatementId),
-    /// The target has run this one, which says the same.
+    /// The target has run this equivalent statement.
     Twin(StatementId),
-    /// It only said that the source has run what came from here, or gets here by another way; with the one of the target that
-    /// stands for it, where that very one is not run here.
+    /// The statement only confirms that the source has run one that came from the target, or that reaches the
+    /// target by another route. If the target does not run that very statement, this has the id of its own
+    /// equivalent.
     Echo(Option<StatementId>),
     Skipped,
 }
 
 impl Settlement {
-    /// The statement of the target that stands for it: the source has done what that one does.
+    /// The target's statement that is equivalent to what the source has done.
     pub fn twin(self) -> Option<StatementId> {
         match self {
             Settlement::DoneBy(twin) | Settlement::Twin(twin) => Some(twin),
@@ -44,8 +46,8 @@ impl Settlement {
         }
     }
 
-    /// Of the echo of one that no direction is done with. It may never come: a site on its way that had done the same
-    /// passes on its own statement alone.
+    /// Settles the echo of a statement that no direction has settled yet. The original may never arrive,
+    /// because a relay that had already done the same forwards only its own statement.
     pub fn of_early_echo(precedent: &Precedent) -> Option<Settlement> {
         match precedent {
             Precedent::Twin(twin) => Some(Settlement::Echo(Some(*twin))),
@@ -53,7 +55,7 @@ impl Settlement {
         }
     }
 
-    /// Of one that the target's history has, in these or the same words.
+    /// Settles a statement that the target's history already contains, either itself or as an equivalent.
     pub fn by_history(precedent: &Precedent) -> Option<Settlement> {
         match precedent {
             Precedent::Itself => Some(Settlement::Ran),
@@ -62,16 +64,19 @@ impl Settlement {
         }
     }
 
-    /// Of one that is held or refused, while the target's table is defined as the source's. That alone is not enough: a table
-    /// that was altered and altered back looks as before, and has other rows. `is_last_word`: the source has not
-    /// altered it again. `has_other_shape`: the target refused it, as what it adds is there, or what it changes is not.
+    /// Settles a held or refused statement when the target's table has the same definition as the source's.
+    /// That alone is not enough, because a table that was altered and altered back looks as before, but has
+    /// other rows.
+    ///
+    /// `is_last_word` means that the source has not altered the table again. `has_other_shape` means that the
+    /// target refused the statement, because what it adds exists or what it changes does not.
     pub fn of_equal_tables(
         precedent: &Precedent,
         is_last_word: bool,
         has_other_shape: bool,
     ) -> Option<Settlement> {
         match precedent {
-            // The source will not run the rival either, so no echo of it comes.
+            // The source will not run the conflicting statement either, so no echo of it arrives.
             Precedent::Rival(rival, _) if is_last_word => Some(Settlement::DoneBy(*rival)),
             _ => (is_last_word || has_other_shape).then_some(Settlement::Needless),
         }

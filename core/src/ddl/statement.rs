@@ -1,4 +1,5 @@
-//! What a whole statement does, and its text for another site.
+//! Parses a captured DDL statement into a [`SchemaChange`], and builds the text that a target runs. That text
+//! is signed, and its `LOCK` and `ALGORITHM` clauses may be rewritten.
 
 use std::ops::Range;
 
@@ -10,30 +11,33 @@ use crate::binlog::sql::{SqlToken, Words, placed_tokens};
 use crate::tables::{NameCase, TableFilter, TableName, may_be_chosen};
 use crate::transaction::{Ddl, DdlKind};
 
-/// A statement of a binlog, taken apart.
+/// A parsed DDL statement from a binlog.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SchemaChange {
     pub ddl: Ddl,
     pub(super) verb: Verb,
-    /// Tables that it hangs on: the one that it copies, and parents of its foreign keys.
+    /// The tables that the statement depends on: the one that it copies, and the parents of its foreign keys.
     pub related: Vec<TableName>,
-    /// Equal for two statements that say the same, however they are spaced, quoted, commented or told to lock.
+    /// The normalized text. It is equal for statements that differ only in spacing, quoting, comments or
+    /// locking.
     pub(super) wording: String,
-    /// What makes it one that takes no lock: stretches of the text, in order, and what stands in their place.
+    /// The edits that make the statement run with `LOCK=NONE`: ranges of the text, in order, each with its
+    /// replacement.
     unlocking: Vec<(Range<usize>, &'static str)>,
-    /// Likewise what leaves lock and algorithm to the server.
+    /// The edits that leave the lock and the algorithm to the server.
     unhinting: Vec<(Range<usize>, &'static str)>,
-    /// What of the text is run.
+    /// The length of the part of the text that is run.
     end: usize,
 }
 
-/// What a statement may do to those who write its table at the target.
+/// Whether a statement may block applications that write to its table at the target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Locking {
-    /// The server refuses it where applications would have to wait.
+    /// The server refuses the statement if applications would have to wait.
     Never,
     AsWritten,
-    /// Whatever it says: a server of another kind, or a site that relayed it, may have needed less.
+    /// The statement's own hints are ignored, because a server of another kind, or a relay, may have needed a
+    /// weaker lock.
     AsNeeded,
 }
 
@@ -69,9 +73,9 @@ pub(super) enum Verb {
     Drop,
     /// `CREATE OR REPLACE SEQUENCE`, which drops a table of that name.
     ReplaceWithSequence,
-    /// It may delete rows in another way. The text says how.
+    /// The statement may delete rows in some other way, which the text describes.
     Grave(&'static str),
-    /// It stands for changes whose rows the binlog lacks.
+    /// The statement replaces changes whose rows the binlog lacks.
     MissingRows,
 }
 
@@ -140,7 +144,7 @@ impl SchemaChange {
     fn create(&mut self, mut words: Words<'_>) -> Verb {
         words.skip(&["TABLE", "IF", "NOT", "EXISTS"]);
         words.table("");
-        // MySQL logs the table of CREATE TABLE … SELECT so, and takes it from no client.
+        // MySQL logs CREATE TABLE … SELECT with this suffix, but accepts it from no client.
         if let Some(begins) = words.behind("START").filter(|rest| rest.begins(&["TRANSACTION"])) {
             let before = words.before(begins);
             words = { before }.take(before.tokens().count() - 1);
@@ -227,7 +231,7 @@ impl SchemaChange {
 
     fn relate(&mut self, mut words: Words<'_>) {
         let Some(own) = self.ddl.tables.first() else { return };
-        // The capture has brought its own table's name into the case of its server.
+        // Capture has converted the name of the statement's own table to its server's case.
         let is_as_written = words.tokens().any(|token| token.name() == Some(&own.table));
         let case = if is_as_written { NameCase::Matters } else { NameCase::Ignored };
         if let Verb::Create { like: Some(like) } = &mut self.verb {
@@ -241,22 +245,22 @@ impl SchemaChange {
         }
     }
 
-    /// None: a person ran it where it was logged.
+    /// The statement's signature, or `None` if a user ran it where it was logged.
     pub fn signature(&self) -> Option<StatementId> {
         StatementId::signed(&self.ddl)
     }
 
-    /// Whether a copy ran it, to make its target as the source is.
+    /// Whether a copy ran the statement, to make its target match the source.
     pub fn is_of_a_copy(&self) -> bool {
         self.ddl.statement.starts_with(OF_A_COPY)
     }
 
-    /// The tool whose run it stands for, or amid whose run it was.
+    /// The schema change tool whose run the statement summarizes, or during whose run it was logged.
     pub fn tool(&self) -> Option<Tool> {
         Tool::named_in(&self.ddl.statement)
     }
 
-    /// The users' tables that it makes, changes or takes away; none: it is not known which.
+    /// The user tables that the statement creates, changes or drops. There are none if they are unknown.
     pub fn tables(&self) -> impl Iterator<Item = &TableName> + Clone {
         self.ddl.tables.iter().filter(|name| !name.is_internal())
     }
@@ -272,17 +276,18 @@ impl SchemaChange {
         matches!(self.verb, Verb::Create { .. })
     }
 
-    /// Of a table; `CREATE INDEX` and `DROP INDEX` are too.
+    /// Whether it is `ALTER TABLE`, `CREATE INDEX` or `DROP INDEX`.
     pub fn is_alter(&self) -> bool {
         matches!(self.verb, Verb::Alter { .. })
     }
 
-    /// Whether rows are written as well before it as behind it.
+    /// Whether it changes only indexes, so that rows can be written equally well before and after it.
     pub fn is_of_indexes(&self) -> bool {
         matches!(&self.verb, Verb::Alter { clauses, .. } if clauses.iter().all(|one| *one == Clause::Index))
     }
 
-    /// Whether it is done where the table looks as at the source: it does nothing to rows that its definition hides.
+    /// Whether equal table definitions prove that the statement has run, because it has no other effect on
+    /// rows.
     pub fn shows_in_definition(&self) -> bool {
         matches!(self.verb, Verb::Create { .. } | Verb::Alter { .. }) && !self.is_rename()
     }
@@ -292,7 +297,8 @@ impl SchemaChange {
         matches!(self.verb, Verb::Truncate | Verb::Drop | Verb::ReplaceWithSequence)
     }
 
-    /// Whether it finds nothing to take away. `rows`: of each of its tables that the target has.
+    /// Whether there is nothing for it to drop or truncate. `rows` has the row count of each of its tables
+    /// that the target has.
     pub fn changes_nothing(&self, rows: &[u64]) -> bool {
         matches!(self.verb, Verb::Drop | Verb::ReplaceWithSequence) && rows.is_empty()
             || self.verb == Verb::Truncate && rows.iter().all(|rows| *rows == 0)
@@ -309,7 +315,7 @@ impl SchemaChange {
         self.wording.starts_with("alter ") && has_sign || may_add_date
     }
 
-    /// Whether it stands for changes whose rows the binlog lacks.
+    /// Whether it replaces changes whose rows the binlog lacks.
     pub fn lacks_rows(&self) -> bool {
         self.verb == Verb::MissingRows
     }

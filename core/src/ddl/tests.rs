@@ -1,3 +1,6 @@
+//! Tests of parsing DDL, of deciding whether it runs or is held, of column histories, and of schema change
+//! tools.
+
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;

@@ -1,10 +1,12 @@
-//! gh-ost and pt-online-schema-change: they make a helper table, alter it, copy all rows into it, and give it the real
-//! table's name. Other sites get none of that, and at the end one `ALTER` of the real table.
+//! Recognizes the runs of gh-ost and pt-online-schema-change. These tools create a helper table, alter it,
+//! copy all rows into it, and give it the real table's name. Other sites receive none of that, and get one
+//! `ALTER` of the real table at the end.
 //!
-//! A helper is known by how it was made, never by its name alone: a user's own `_orders_old` is a table like others.
-//! gh-ost names itself in a comment. Where a proxy or a client removes comments, its names count together with what it
-//! puts into the tables. pt-online-schema-change makes `_orders_new` from what `SHOW CREATE TABLE` prints, and
-//! before it copies, triggers that have its name in theirs.
+//! A helper table is recognized by how it was created, and never by its name alone, so a user's own
+//! `_orders_old` is an ordinary table. gh-ost names itself in a comment. If a proxy or a client removes
+//! comments, its table names count together with the tables' definitions. pt-online-schema-change creates
+//! `_orders_new` from the output of `SHOW CREATE TABLE`, and then creates triggers whose names begin with
+//! `pt_osc_`.
 
 pub mod listed;
 
@@ -28,7 +30,7 @@ pub enum Tool {
 }
 
 impl Tool {
-    /// Stands in what other sites get.
+    /// The comment that identifies the tool in the statement that other sites receive.
     const fn comment(self) -> &'static str {
         match self {
             Tool::GhOst => "/* by gh-ost */",
@@ -41,13 +43,13 @@ impl Tool {
     }
 }
 
-/// What a statement is in the run of a tool.
+/// The role of a statement in a tool's run.
 #[derive(Debug, Clone, PartialEq)]
 pub enum ToolStep {
     None,
-    /// It is about helpers alone.
+    /// The statement affects only helper tables, and is not replicated.
     Hidden,
-    /// Other sites get this in its place.
+    /// Other sites receive this statement instead.
     StandsFor(Ddl),
 }
 
@@ -63,16 +65,17 @@ pub struct HelperTables {
 #[derive(Debug, Clone)]
 struct Helper {
     tool: Tool,
-    /// The table that it is to replace; None: it is the tool's notebook, or what was replaced.
+    /// The table that the helper will replace. It is `None` for the tool's changelog table, and for the old
+    /// table that was replaced.
     replaces: Option<TableName>,
-    /// Whether the tool has shown itself beyond doubt.
+    /// Whether it is certain that a tool created the table.
     is_proven: bool,
-    /// What was done to it.
+    /// The `ALTER` clauses that were run on the helper.
     clauses: Vec<String>,
 }
 
 impl HelperTables {
-    /// By the statements below `scn` (exclusive).
+    /// The helper tables according to the statements before `scn` (exclusive).
     pub fn before<E: Borrow<CatalogEntry>>(catalog: &[E], scn: Scn, case: NameCase) -> HelperTables {
         let mut tables = HelperTables { case, ..HelperTables::default() };
         for entry in catalog.iter().map(Borrow::borrow).filter(|entry| entry.began < scn) {
@@ -89,7 +92,7 @@ impl HelperTables {
         tables
     }
 
-    /// Whether the table's rows at `scn` are a tool's.
+    /// Whether the table is a tool's helper at `scn`, so that its rows are not captured.
     pub fn hide<E: Borrow<CatalogEntry>>(catalog: &[E], scn: Scn, case: NameCase, table: &TableName) -> bool {
         table.table.starts_with('_')
             && HelperTables::before(catalog, scn, case).helpers.get(table).is_some_and(|one| one.is_proven)
@@ -195,7 +198,8 @@ impl HelperTables {
         self.triggers.retain(|_, table| !is_dropped(table));
         match (are_helpers, is_copied) {
             (true, _) => ToolStep::Hidden,
-            // With --alter-foreign-keys-method=drop_swap the real table goes before the helper gets its name.
+            // With --alter-foreign-keys-method=drop_swap, the real table is dropped before the helper gets
+            // its name.
             (false, true) => ToolStep::StandsFor(Ddl {
                 statement: format!("{} {}", Tool::PtOsc.comment(), ddl.statement),
                 ..ddl.clone()
@@ -213,7 +217,7 @@ impl HelperTables {
                 .is_some_and(|helper| helper.is_proven && helper.replaces.as_ref() == Some(to))
         });
         let cut_over = takes_over.and_then(|(from, to)| Some((self.helpers.remove(from)?, to)));
-        // gh-ost may do it in two steps.
+        // gh-ost may rename the two tables in separate statements.
         let tool = cut_over.as_ref().map(|(helper, _)| helper.tool);
         let makes_room = |(from, to): (&TableName, &TableName)| {
             self.has_ghost(from) && gh_ost_real_table(to).as_ref() == Some(from)
@@ -240,13 +244,14 @@ impl HelperTables {
     }
 }
 
-/// The table after which gh-ost would give a helper this name. None: it gives no such names.
+/// The real table for which gh-ost would use this helper name, or `None` if it uses no such name.
 pub fn gh_ost_real_table(helper: &TableName) -> Option<TableName> {
     let (tool, real) = listed::named_after(helper)?;
     (tool == Tool::GhOst).then(|| TableName::new(helper.schema.clone(), real))
 }
 
-/// What an `ALTER TABLE` does; None: it is none, or only moves the counter, which each site has for itself.
+/// The clauses of an `ALTER TABLE`. Returns `None` for other statements, and if it only sets AUTO_INCREMENT,
+/// which each site has for itself.
 fn clauses_of(mut words: Words<'_>) -> Option<String> {
     words.accept(&["ALTER"]).then(|| words.skip(&["ONLINE", "IGNORE"]))?;
     words.accept(&["TABLE"]);

@@ -1,8 +1,9 @@
-//! The time zone in which a target runs a statement.
+//! Chooses the time zone in which a target runs a DDL statement.
 //!
-//! The binlog names one only where the statement came to use it. One that converts a TIMESTAMP does not where the source has no value
-//! in the column, and a tool's run ends in a `RENAME`; but the target may have values. The source converts those that reach it later
-//! in its server's zone, as the tools do, so the target takes that one.
+//! The binlog records a zone only if the statement used one. A conversion of a TIMESTAMP uses none if the
+//! source has no values in the column, and a tool's run ends in a `RENAME`. The target may have values all
+//! the same. The source converts values that reach it later in its server's zone, as the tools do, so the
+//! target uses that zone too.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,13 +15,13 @@ const SYSTEM: &str = "SYSTEM";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerZones {
-    /// What its sessions begin with.
+    /// The time zone with which the server's sessions start.
     pub default_zone: String,
-    /// Of the zone that it calls `SYSTEM`, at the statement's time: `+08:00`.
+    /// The offset of the server's `SYSTEM` zone at the statement's time, such as `+08:00`.
     pub system_offset: String,
 }
 
-/// A zone that only the source's server can name.
+/// A zone that must be looked up at the source's server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SourceZone {
     System,
@@ -28,7 +29,8 @@ pub enum SourceZone {
 }
 
 impl SourceZone {
-    /// Of a statement on a table that the target has, with these TIMESTAMP columns; None: what was `logged` will do.
+    /// The zone that a statement needs, given the TIMESTAMP columns of the target's table. Returns `None` if
+    /// the `logged` zone is enough.
     pub fn needed(change: &SchemaChange, logged: Option<&str>, timestamps: &[String]) -> Option<SourceZone> {
         match logged {
             Some(zone) => (zone == SYSTEM).then_some(SourceZone::System),
@@ -36,11 +38,11 @@ impl SourceZone {
         }
     }
 
-    /// What the target's server is to call it.
+    /// The name of the zone for the target's server.
     pub fn name<'a>(self, source: &'a ServerZones, target: &ServerZones) -> &'a str {
         match self {
             SourceZone::Default if source.default_zone != SYSTEM => &source.default_zone,
-            // An offset knows no summer time.
+            // Prefer `SYSTEM`, because a fixed offset has no daylight saving time.
             _ if source.system_offset == target.system_offset => SYSTEM,
             _ => &source.system_offset,
         }
@@ -59,7 +61,7 @@ fn may_use_zone(change: &SchemaChange, timestamps: &[String]) -> bool {
             EditKind::Change { definition: Some(new), .. } => (new.type_name == "timestamp", true),
             _ => return false,
         };
-        // A default is read in a zone too, which the binlog names for all but tools.
+        // A default is also read in a zone, which the binlog records except for a tool's run.
         converts && was != becomes || becomes && change.tool().is_some()
     })
 }

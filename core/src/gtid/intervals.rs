@@ -1,9 +1,9 @@
-//! Numbers as a few stretches of them.
+//! A set of transaction numbers, stored as sorted intervals like those in a MySQL GTID set.
 
 /// Greatest number of a GTID: one less than the end that an interval can have.
 pub const NUMBER_MAX: u64 = i64::MAX as u64 - 1;
 
-/// A set of numbers from 1 to [`NUMBER_MAX`]: stretches that rise, with gaps between them.
+/// A set of numbers from 1 to [`NUMBER_MAX`], as ascending intervals with gaps between them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Intervals(Vec<Interval>);
 

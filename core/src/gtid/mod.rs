@@ -1,4 +1,6 @@
-//! Global transaction ids: a transaction's name, and a place in a server's history, of both flavours.
+//! Global transaction identifiers (GTIDs) of MySQL and MariaDB. A [`Gtid`] identifies one transaction, and a
+//! [`GtidPosition`] a point in a server's history. Weft uses them to resume capture on another server after a
+//! failover.
 
 mod encoding;
 mod intervals;
@@ -22,12 +24,12 @@ pub use mysql::{GtidSource, MySqlGtid, TAG_CHARS_MAX, Tag, Uuid};
 pub use set::GtidSet;
 pub use state::GtidState;
 
-/// The name of one transaction.
+/// Identifies one transaction.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq, Eq, Hash)]
 #[rkyv(derive(Debug))]
 pub enum Gtid {
     MariaDb(MariaDbGtid),
-    /// On the heap: it is rarer, and larger.
+    /// This is boxed, because it is larger.
     MySql(Box<MySqlGtid>),
 }
 
@@ -37,7 +39,8 @@ impl Gtid {
         Gtid::MariaDb(MariaDbGtid { domain, server_id, sequence })
     }
 
-    /// Whether a server can have given it: one that was read back from an archive may be anything.
+    /// Whether a server could have assigned this GTID. One that was deserialized from a frame must be
+    /// checked.
     pub(crate) fn is_sound(&self) -> bool {
         match self {
             Gtid::MariaDb(_) => true,
@@ -96,7 +99,7 @@ impl GtidPosition {
         }
     }
 
-    /// Moves on to where `later` is in each of its domains, and takes its set in.
+    /// Moves to the position of `later` in each of its domains, and adds its GTID set.
     pub fn follow(&mut self, later: &GtidPosition) {
         self.domains.extend(&later.domains);
         self.set.unite(&later.set);
@@ -142,7 +145,7 @@ impl GtidPosition {
         Some(before).filter(|before| !before.is_empty())
     }
 
-    /// What of this position is in domains, or from servers, that the other one knows too.
+    /// The part of this position in the domains, or from the servers, that `other` also has.
     pub fn shared_with(&self, other: &GtidPosition) -> GtidPosition {
         let domains = self.domains.iter().filter(|(domain, _)| other.domains.contains_key(domain));
         GtidPosition {
@@ -151,7 +154,8 @@ impl GtidPosition {
         }
     }
 
-    /// What a server at `other` lacks to be at this position: on MariaDB the newest GTIDs, on MySQL each.
+    /// What a server at `other` lacks to reach this position: on MariaDB the newest GTID of each domain, and
+    /// on MySQL all missing GTIDs.
     pub fn beyond(&self, other: &GtidPosition) -> GtidPosition {
         let mut set = self.set.clone();
         set.subtract(&other.set);

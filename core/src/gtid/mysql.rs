@@ -68,7 +68,7 @@ impl Tag {
         self.0.is_empty()
     }
 
-    /// Whether a server can have given it: one that was read back from an archive may be anything.
+    /// Whether a server could have assigned this tag. One that was deserialized from a frame must be checked.
     pub(crate) fn is_sound(&self) -> bool {
         let digit_first = self.0.bytes().next().is_some_and(|byte| byte.is_ascii_digit());
         self.0.len() <= TAG_CHARS_MAX
@@ -77,7 +77,7 @@ impl Tag {
     }
 }
 
-/// Who numbers: the server, and the tag under which it counts apart.
+/// A server's UUID and a tag. Each such pair numbers its transactions separately.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 #[rkyv(derive(Debug))]
 pub struct GtidSource {

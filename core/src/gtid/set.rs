@@ -1,4 +1,4 @@
-//! MySQL's GTID sets.
+//! MySQL's GTID sets, as in `gtid_executed`: their set operations and their text form.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,7 +12,7 @@ use super::mysql::{GtidSource, MySqlGtid, Tag, Uuid};
 /// prints the tags of one uuid behind one another, `uuid:1-5:7:tag:1-3`, and both are read.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct GtidSet {
-    /// No source is without numbers.
+    /// Every source has at least one number.
     sources: BTreeMap<GtidSource, Intervals>,
 }
 
@@ -61,7 +61,7 @@ impl GtidSet {
         self.sources.retain(|_, intervals| !intervals.is_empty());
     }
 
-    /// Those whose source has numbers in the other set too.
+    /// The GTIDs whose source also occurs in the other set.
     pub fn of_sources_in(&self, other: &GtidSet) -> GtidSet {
         let sources = self.sources.iter().filter(|(source, _)| other.sources.contains_key(source));
         GtidSet { sources: sources.map(|(source, numbers)| (source.clone(), numbers.clone())).collect() }

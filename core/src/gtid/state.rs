@@ -1,4 +1,5 @@
-//! Which transactions a binlog has held.
+//! The complete record of which transactions a binlog has contained. On MariaDB that is more than a GTID
+//! position, and corresponds to `gtid_binlog_state`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -41,15 +42,15 @@ impl GtidState {
         }
     }
 
-    /// Takes in what a server did to its GTIDs without a transaction, as the head of its next file shows it: MySQL is told
-    /// of purged ones, and MariaDB deletes domains.
+    /// Applies changes to the server's GTIDs that no transaction made, as the start of its next binlog file
+    /// shows them. On MySQL, `gtid_purged` may have been set, and on MariaDB, domains may have been deleted.
     pub fn meet(&mut self, head: &GtidState) {
         self.position.set.unite(&head.position.set);
         self.position.domains.retain(|domain, _| head.position.domains.contains_key(domain));
         self.written.retain(|(domain, _), _| head.position.domains.contains_key(domain));
     }
 
-    /// MariaDB's, with the newest of each domain behind the others of it.
+    /// The MariaDB GTIDs. Within each domain, the newest comes last.
     pub fn list(&self) -> impl Iterator<Item = MariaDbGtid> {
         self.position.domains.values().flat_map(|newest| {
             let of_domain = self.written.range((newest.domain, 0)..=(newest.domain, u32::MAX));

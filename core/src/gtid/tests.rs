@@ -1,3 +1,5 @@
+//! Tests of parsing, printing, encoding and comparing GTID positions and sets.
+
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;

@@ -1,15 +1,18 @@
-//! Character values by the weights of their collation.
+//! Computes collation keys: bytes that are equal for two strings exactly if the server's collation considers
+//! the strings equal.
 //!
-//! Weights were read from a MariaDB 10.11 server, one character at a time over the whole basic
-//! plane, with `WEIGHT_STRING`, and are stored beside this file:
-//! - `general_ci.bin`: pairs of big-endian `u16` (code point, weight), rising, for the characters of
-//!   utf8mb3/utf8mb4_general_ci whose weight is not their code point;
-//! - `unicode_ci.deflate`: raw DEFLATE; for each code point from 0 a count byte and that many
-//!   big-endian `u16` weights of utf8mb3/utf8mb4_unicode_ci; count 255: the implicit weights of UCA;
-//! - `bytewise.deflate`: raw DEFLATE; 256 weights of one byte for each collation of a character set of
-//!   single bytes;
-//! - `uca_520.deflate`, `uca_900.deflate`: those of whole Unicode, see [`uca`];
-//! - `uca_1400.deflate`, `uca_1400_joined.deflate`: the same for [`uca1400`], whose collations are not in [`list`].
+//! The weights were read from a MariaDB 10.11 server with `WEIGHT_STRING`, one character at a time over the
+//! whole Basic Multilingual Plane. They are stored next to this file:
+//! - `general_ci.bin`: ascending pairs of big-endian `u16` (code point, weight), for the characters of
+//!   utf8mb3/utf8mb4_general_ci whose weight is not their code point.
+//! - `unicode_ci.deflate`: raw DEFLATE. For each code point from 0, it has a count byte and that many
+//!   big-endian `u16` weights of utf8mb3/utf8mb4_unicode_ci. The count 255 stands for the implicit weights of
+//!   UCA.
+//! - `bytewise.deflate`: raw DEFLATE. It has 256 one-byte weights for each collation of a single-byte
+//!   character set.
+//! - `uca_520.deflate`, `uca_900.deflate`: the weights for all of Unicode. See [`uca`].
+//! - `uca_1400.deflate`, `uca_1400_joined.deflate`: the same for [`uca1400`], whose collations are not in
+//!   [`list`].
 //!
 //! A test on a real server compares every character and random pairs of strings.
 
@@ -30,12 +33,12 @@ use crate::flavour::Flavour;
 /// Id of `binary`.
 pub const BINARY: u16 = 63;
 
-/// What every character outside the basic plane weighs.
+/// The weight of every character outside the Basic Multilingual Plane.
 const REPLACEMENT: u16 = 0xFFFD;
 /// Stands for an ill-formed byte, followed by the byte. The server does not store ill-formed text;
 /// no character's weights start so.
 const ILL_FORMED: u16 = 0xDC00;
-/// The space and characters like it in unicode_ci.
+/// The weight of the space and similar characters in unicode_ci.
 const UNICODE_SPACE: u16 = 0x0209;
 /// The same in unicode_520_ci.
 const UNICODE_520_SPACE: u16 = 0x020A;
@@ -47,7 +50,7 @@ fn find(collation: u16) -> Option<(&'static Collation, bool)> {
     (!is_twin || !found.nopad_name.is_empty()).then_some((found, !is_twin))
 }
 
-/// Whether the collation with this id is weighed exactly.
+/// Whether Weft can compute exact collation keys for the collation with this id.
 pub fn supported(collation: u16) -> bool {
     collation == BINARY || find(collation).is_some() || Uca1400::of(collation).is_some()
 }
@@ -62,19 +65,21 @@ pub(super) fn pads(collation: u16) -> bool {
     }
 }
 
-/// Whether a CHAR in the collation of this name stands in its index as if padded, and is compared as if not: a range of
-/// that index may miss rows. So it is in MariaDB's `nopad` ones, and in those that it has under MySQL's names.
+/// Whether the index of a CHAR column in this collation stores values padded but compares them unpadded, so
+/// that a range scan may miss rows. That is so in MariaDB's `nopad` collations, and in those that it offers
+/// under MySQL's names.
 pub fn misorders_char(flavour: Flavour, name: &str) -> bool {
     flavour == Flavour::MariaDb && (name.contains("_nopad_") || name.contains("_0900_"))
 }
 
-/// Whether an earlier release did not weigh the collation, so that keys in it have other hashes in its frames.
+/// Whether an earlier release did not support the collation, so that its frames have other hashes for such
+/// keys.
 pub fn is_newly_supported(collation: u16) -> bool {
     Uca1400::of(collation).is_some()
 }
 
-/// Whether one value has the same weights in both collations: they are one, but for the character sets
-/// utf8mb3 and utf8mb4, which write the characters that both have alike.
+/// Whether a value has the same collation key in both collations. They must be the same, except that one may
+/// be for utf8mb3 and the other for utf8mb4, which encode their common characters alike.
 pub fn alike(a: u16, b: u16) -> bool {
     let utf8 = |id| find(id).filter(|(collation, _)| collation.name.starts_with("utf8mb"));
     let weighed_alike = || match (utf8(a), utf8(b)) {
@@ -85,7 +90,7 @@ pub fn alike(a: u16, b: u16) -> bool {
     a == b || weighed_alike() || uca1400()
 }
 
-/// The names of all collations that are weighed exactly.
+/// The names of all supported collations.
 pub fn supported_names() -> &'static [&'static str] {
     static NAMES: LazyLock<Vec<&'static str>> = LazyLock::new(|| {
         let both = COLLATIONS.iter().flat_map(|collation| [collation.name, collation.nopad_name]);
@@ -95,7 +100,7 @@ pub fn supported_names() -> &'static [&'static str] {
     &NAMES
 }
 
-/// For messages.
+/// The collation's name for messages.
 pub fn name_of(collation: u16) -> String {
     let name = supported_names().iter().find(|name| id_of(name) == Some(collation));
     name.map_or_else(
@@ -118,14 +123,14 @@ pub fn id_of(name: &str) -> Option<u16> {
     listed.or_else(|| uca1400::NAMES.iter().find(|(_, known)| *known == name).map(|(id, _)| *id))
 }
 
-/// Bytes that are equal for two values exactly if the collation says that the values are equal.
-/// None: the collation is not supported.
+/// The collation key: bytes that are equal for two values exactly if the collation considers them equal.
+/// Returns `None` if the collation is not supported.
 pub fn weigh(collation: u16, value: &[u8]) -> Option<Vec<u8>> {
     let mut out = Vec::with_capacity(value.len() * 2);
     weigh_into(&mut out, collation, value).then_some(out)
 }
 
-/// [`weigh`] behind what is in `out` already. False, and nothing written, if not supported.
+/// Like [`weigh`], but appends to `out`. Returns false and writes nothing if the collation is not supported.
 pub fn weigh_into(out: &mut Vec<u8>, collation: u16, value: &[u8]) -> bool {
     if collation == BINARY {
         out.extend_from_slice(value);

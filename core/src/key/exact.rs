@@ -1,8 +1,10 @@
-//! Whether the keys of a table can be compared exactly, and alike at both ends of a channel.
+//! Checks whether Weft can compare a table's keys exactly as the server does, and whether the source and the
+//! target of a channel hash them alike.
 //!
-//! A primary key identifies a row by its whole values: by their weights where Weft has them, and otherwise by their bytes.
-//! The server may take two such rows for one, because of a prefix or of its collation. They are then two rows that want one
-//! unique value, and the newer one keeps it.
+//! A primary key identifies a row by its whole values: by their collation keys if the collation is supported,
+//! and otherwise by their bytes. The server may consider two such rows equal, because of a prefix or the
+//! collation. Weft then treats them as two rows that compete for one unique value, and the newer one keeps
+//! it.
 
 use super::collation;
 use super::prefix::can_truncate;
@@ -16,11 +18,11 @@ use crate::key::PRIMARY;
 pub struct Unweighed<'a> {
     /// [`PRIMARY`] or the unique key's name.
     pub key: &'a str,
-    /// The column that is not weighed; None: the key's values are not in row images.
+    /// The column that cannot be compared exactly, or `None` if the key's values are not in row images.
     pub column: Option<&'a Column>,
 }
 
-/// The first key of the table that is not weighed exactly.
+/// The first key of the table that cannot be compared exactly.
 pub fn unweighed(table: &TableVersion) -> Option<Unweighed<'_>> {
     let primary = unweighed_column(table, &IndexPart::whole(&table.primary_key));
     if primary.is_some() {
@@ -56,19 +58,20 @@ pub fn primary_with_prefix(table: &TableVersion) -> Option<&UniqueKey> {
     table.unique_keys.iter().find(|key| key.has_prefix() && key.server_name() == PRIMARY)
 }
 
-/// Whether the value has the hash of a shorter one from which the server may tell it apart. In a collation that is not
-/// weighed, the hash leaves out all bytes 0x20 at the end.
+/// Whether the value has the same hash as a shorter one that the server may consider different. In an
+/// unsupported collation, the hash ignores all trailing 0x20 bytes.
 pub fn is_ambiguous(column: &Column, value: &[u8]) -> bool {
     let Some(id) = key_collation(column).filter(|id| !collation::supported(*id)) else { return false };
     match charset::of_collation(id) {
-        // These two bytes are a dagger.
+        // The bytes 0x20 0x20 encode the character U+2020.
         Some("ucs2" | "utf16" | "utf16le") => value.ends_with(b"  "),
         Some("utf32") => false,
         _ => value.ends_with(b" ") && !collation::pads(id),
     }
 }
 
-/// Whether the table's keys are on whole columns and weighed exactly, and were not weighed by an earlier release.
+/// Whether the table's keys are on whole columns and are compared exactly, but an earlier release did not
+/// support one of their collations.
 pub(super) fn is_newly_weighed(table: &TableVersion) -> bool {
     let keys = table.unique_keys.iter().map(|key| &key.columns).chain([&table.primary_key]);
     let mut columns = keys.flatten().filter_map(|at| table.columns.get(usize::from(*at)));
@@ -82,8 +85,8 @@ pub fn is_weighed(column: &Column) -> bool {
     key_collation(column).is_none_or(collation::supported)
 }
 
-/// The collation by which values of the column are compared in a key. None: by something else; the
-/// labels of ENUM and SET have one too, but their values are numbers.
+/// The collation by which a key compares the column's values, if any. ENUM and SET labels have a collation
+/// too, but their values are compared as numbers.
 fn key_collation(column: &Column) -> Option<u16> {
     /// `MYSQL_TYPE_ENUM`, `MYSQL_TYPE_SET`: table maps have them as the type, or in the metadata of
     /// `MYSQL_TYPE_STRING`.
@@ -96,7 +99,7 @@ fn key_collation(column: &Column) -> Option<u16> {
     column.text_collation().filter(|_| !has_labels)
 }
 
-/// Why rows of two tables cannot be distinguished by the same hashes.
+/// Why the rows of two tables do not get the same key hashes.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KeysDiffer {
     #[error("its primary key at the target differs from the one at the source")]
@@ -111,8 +114,8 @@ pub enum KeysDiffer {
     Collation { column: String, here: u16, there: u16 },
 }
 
-/// Whether a row has the same key hash in both tables: how the source's captures hash it, and how the
-/// target's do. Types that neither server was asked for are taken to be alike.
+/// Checks that a row has the same key hash at the source and at the target. Types that are unknown at either
+/// end are assumed to match.
 ///
 /// # Errors
 /// The first difference.
@@ -146,8 +149,8 @@ fn columns_meet(here: &Column, there: &Column) -> Result<(), KeysDiffer> {
     }
 }
 
-/// Whether a value has the same hash in two columns of keys: given the columns' types as the servers print them,
-/// and the numbers of their collations, where they have some.
+/// Whether a value has the same hash in two key columns. Each is given as its printed type and, if it has
+/// one, its collation id.
 pub fn values_meet(here: (&str, Option<u16>), there: (&str, Option<u16>)) -> bool {
     let kind = hashed_as(here.0);
     let compared_alike = match (here.1, there.1) {
@@ -157,7 +160,7 @@ pub fn values_meet(here: (&str, Option<u16>), there: (&str, Option<u16>)) -> boo
     kind == hashed_as(there.0) && compared_alike
 }
 
-/// What [`hashed_as`] says of characters.
+/// The result of [`hashed_as`] for character types.
 const TEXT: &str = "text";
 
 /// What values of a type are hashed as, by the type as the server prints it.

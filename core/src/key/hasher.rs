@@ -1,6 +1,6 @@
-//! Key hashes. Encoding version 1.
+//! Computes the 128-bit hashes of a row's primary, unique and foreign key values. This is encoding version 1.
 //!
-//! A hash is XXH3-128 (seed 0) over, in this order:
+//! A hash is XXH3-128 (seed 0) over these parts, in order:
 //!
 //! | part | bytes |
 //! |---|---|
@@ -19,13 +19,13 @@
 //! | 7 | BIT | bytes without leading zeros |
 //! | 8 | ENUM, SET | number, `u64` little-endian |
 //! | 9 | binary strings | the bytes; BINARY(n) without trailing zeros |
-//! | 10 | character strings | weights of the collation; CHAR(n) without trailing spaces |
+//! | 10 | character strings | the collation key; CHAR(n) without trailing spaces |
 //! | 11 | character strings of a collation that is not supported | the bytes without trailing spaces |
 //!
 //! A unique key with a prefix hashes the truncated values. The row's key always hashes whole values.
 //!
-//! A change of anything here is a new version, and hashes of two versions never meet: marks, frames
-//! and ledgers of one history are written under one.
+//! Any change to this encoding needs a new version, and hashes of two versions never match. All marks, frames
+//! and ledgers of one history must use the same version.
 
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -42,7 +42,7 @@ use crate::tables::TableName;
 /// Version of the encoding that is hashed.
 pub const KEY_ENCODING: u8 = 1;
 
-/// Stands for a key whose one value all rows of a table have. No key has an empty name.
+/// The name of an imaginary key whose only value all rows of a table share. No real key has an empty name.
 const ANY_ROW: &str = "";
 /// Type code of CHAR and BINARY in table maps, `MYSQL_TYPE_STRING`.
 const TYPE_STRING: u8 = 254;
@@ -51,7 +51,7 @@ const TYPE_STRING: u8 = 254;
 #[derive(Debug, Clone)]
 pub struct KeyHasher {
     bytes: Vec<u8>,
-    /// Length of what all hashes of this key begin with.
+    /// The length of the bytes with which every hash input of this key begins.
     prefix: usize,
     has_null: bool,
 }
@@ -92,7 +92,7 @@ impl KeyHasher {
     }
 }
 
-/// Writes the weight and says its class.
+/// Writes the value's normalized bytes, and returns its class.
 fn write_weight(out: &mut Vec<u8>, column: &Column, value: &Value<'_>) -> u8 {
     let mut integer = |value: i128| {
         out.extend_from_slice(&value.to_le_bytes());
@@ -172,16 +172,16 @@ fn trimmed(bytes: &[u8], pad: u8) -> &[u8] {
     &bytes[..bytes.iter().rposition(|byte| *byte != pad).map_or(0, |last| last + 1)]
 }
 
-/// The value that all rows of the table have among their unique ones in frames of an earlier release, which did not
-/// weigh its keys; None: it did, or they still are not.
+/// The shared unique value that an earlier release gave to all rows of the table, because it did not support
+/// a key's collation. Returns `None` if that release supported the keys, or if this one does not either.
 pub fn value_of_all_rows_before(table: &TableVersion) -> Option<KeyHash> {
     if is_newly_weighed(table) { KeyHasher::new(&table.name, ANY_ROW).finish() } else { None }
 }
 
-/// The value that all rows of the table have after their unique ones, if they have one.
+/// The shared value, if any, that follows the unique values of every row of the table.
 ///
-/// It keeps them in order where a key is not weighed exactly. Rows of a table with a prefix key have it even if the prefixes
-/// are weighed, because nodes of release e7a59f37 order them by it.
+/// It keeps all changes of the table in order if a key cannot be compared exactly. A table with a prefix key
+/// always has it, because nodes of release e7a59f37 order its rows by it.
 pub fn value_of_all_rows(table: &TableVersion) -> Option<KeyHash> {
     let has_one = table.unique_keys.iter().any(UniqueKey::has_prefix) || unweighed(table).is_some();
     if has_one { KeyHasher::new(&table.name, ANY_ROW).finish() } else { None }
@@ -206,8 +206,8 @@ struct Parent {
     /// The child's columns.
     columns: IndexParts,
     hasher: KeyHasher,
-    /// False: one of the columns is not weighed, so neither is the parent's. Its rows all have the value
-    /// that stands for any of them, and the child refers to that.
+    /// False if a column has an unsupported collation, which the parent's column then has too. The child then
+    /// refers to the shared value of all parent rows.
     weighed: bool,
 }
 
@@ -218,7 +218,7 @@ impl Parent {
         Parent { columns: IndexPart::whole(&key.columns), hasher: KeyHasher::new(&key.parent, name), weighed }
     }
 
-    /// None: a value is NULL, so that the row refers to nothing.
+    /// Returns `None` if a value is NULL, in which case the row has no parent.
     fn hash(&mut self, columns: &[Column], row: &[Value<'_>]) -> Option<KeyHash> {
         let by_value = hash(&self.columns, &mut self.hasher, columns, row);
         if self.weighed { by_value } else { by_value.and_then(|_| self.hasher.finish()) }
@@ -245,7 +245,7 @@ impl TableKeys {
         }
     }
 
-    /// How many columns, from the first, hold all keys: a row may be cut there.
+    /// How many leading columns contain all keys. The rest of a row need not be decoded.
     pub fn columns_needed(&self) -> usize {
         self.columns
     }
@@ -257,9 +257,9 @@ impl TableKeys {
         key.and_then(|(key, hasher)| hash(key, hasher, columns, row)).unwrap_or(KeyHash::NONE)
     }
 
-    /// The row's values of the secondary unique keys, in the order of the table version's
-    /// `unique_keys`; None where a value is NULL, is in no row image, or is a prefix that is not weighed. The
-    /// [value of all rows](value_of_all_rows) follows.
+    /// The hashes of the row's secondary unique keys, in the order of the table version's `unique_keys`. An
+    /// entry is `None` if a value is NULL, is not in row images, or is a prefix that cannot be compared
+    /// exactly. The [shared value](value_of_all_rows) comes last.
     pub fn unique(&mut self, columns: &[Column], row: &[Value<'_>]) -> impl Iterator<Item = Option<KeyHash>> {
         let unique = self.unique.iter_mut();
         unique.map(move |(key, hasher)| hash(key, hasher, columns, row)).chain(self.table.map(Some))

@@ -1,3 +1,5 @@
+//! Tests that key hashes are equal exactly for equal keys, and that the encoding stays stable.
+
 use super::*;
 
 fn column(type_code: u8, collation: u16) -> Column {

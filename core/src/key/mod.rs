@@ -1,4 +1,6 @@
-//! Keys as the server compares them: two keys are equal here exactly if the server says so.
+//! Hashes the primary, unique and foreign key values of rows. Values are normalized by their type and
+//! collation first, so that two keys get the same hash exactly if the server considers them equal. Conflict
+//! detection and the ordering of changes rely on these hashes.
 
 pub mod collation;
 pub mod exact;

@@ -1,4 +1,4 @@
-//! Decimals, brought to one form for each value.
+//! Normalizes DECIMAL values for key hashes, so that 5.50 and 5.5 get the same hash.
 
 use crate::binlog::decimal;
 

@@ -1,4 +1,4 @@
-//! The part of a value that an index on a column prefix contains.
+//! Truncates a string to the part that an index on a column prefix contains, so that such keys can be hashed.
 
 use crate::binlog::value::Value;
 use crate::catalog::Column;

@@ -1,6 +1,7 @@
-//! Which rows want one unique value, where the sites' tables have different keys.
+//! Decides when two rows compete for the same unique value, even if the source and the target have different
+//! keys. Such rows are called rivals.
 //!
-//! The loser is deleted everywhere, so two rows are rivals only if neither table could hold both.
+//! The loser is deleted at all sites, so two rows are rivals only if neither table could hold both.
 
 use super::exact::is_known_by_bytes;
 use super::prefix::truncate;

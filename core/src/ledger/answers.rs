@@ -1,12 +1,14 @@
-//! What the ledger records about [compensating writes](crate::sink::answers), and when versions leave room for them.
+//! What the ledger records about [compensating writes](crate::sink::answers), and when consecutive versions
+//! of a row are spaced apart so that such writes fit between them.
 //!
-//! The ledger has each site's last compensating write to a row. If that write compensates for another one, the steps in
-//! between may never have arrived, so it gets a key of its own. This is rare, because it takes three different definitions
-//! of a table, or two that each have an extra column.
+//! The ledger has each site's last compensating write to a row. If that write compensates for another one,
+//! the steps in between may never have arrived, so it gets a key of its own. This is rare, because it takes
+//! three different definitions of a table, or two that each have an extra column.
 //!
-//! Versions leave room on the day on which a mark asks for it, and on the next. The switch is in the binlog, and not at a
-//! stored SCN, because a transaction gets another SCN when it is read again from a promoted replica. It must still get the
-//! same version. For the same reason, binlog from older releases keeps its versions.
+//! Versions are spaced on the day on which a mark asks for it, and on the next. The switch is in the binlog,
+//! and not at a stored SCN, because a transaction gets another SCN when it is read again from a promoted
+//! replica. It must still get the same version. For the same reason, binlog from older releases keeps its
+//! versions.
 
 use super::{Ledger, LedgerView};
 use crate::instance::InstanceId;
@@ -17,11 +19,13 @@ use crate::time::Micros;
 use crate::transaction::SilentKey;
 use crate::version::Version;
 
-/// Has the last change of any row that was answered: part of the formats of marks and checkpoints.
+/// The key for the last change of any row that got a compensating write. It is part of the formats of marks
+/// and checkpoints.
 pub const LAST_ANSWERED: KeyHash = KeyHash(2);
 
-/// How far a change stays above the one that it overwrites while there are answers. An answer to an answer may be a microsecond above
-/// that, and would else beat the next change of the same second.
+/// The minimum distance between a change and the one that it overwrites, while compensating writes are in
+/// use. A compensating write for another one can be a microsecond newer, and would otherwise beat the next
+/// change in the same second.
 pub const ANSWERS_ROOM_US: u64 = 16;
 
 const DAY_US: u64 = 86_400_000_000;
@@ -44,8 +48,8 @@ pub fn room_renewal_us(window_us: u64) -> u64 {
     day_us(window_us) / 4
 }
 
-/// When the present day began, and the one before: by the heartbeats, or where there was none yet by the `time` of the transaction at
-/// hand. A short window has shorter days, so that no horizon reaches them.
+/// The start of the current day and of the previous one. The current time is the last heartbeat, or `time` if
+/// there has been none. With a short conflict window the days are shorter, so that no horizon reaches them.
 fn last_days(ledger: &Ledger, time: Micros) -> [Micros; 2] {
     let day_us = ledger.window_us().map_or(DAY_US, day_us);
     let now = ledger.heartbeat().unwrap_or(time);
@@ -53,8 +57,9 @@ fn last_days(ledger: &Ledger, time: Micros) -> [Micros; 2] {
     [today, today.minus(day_us)]
 }
 
-/// A key for each day on which a mark has told of an answer. [`LAST_ANSWERED`] would not do for stamps: who
-/// [undoes](crate::stamp::Undo) transactions cannot tell what it had before them.
+/// The key that records a day on which a mark reported a compensating write. Stamps cannot rely on
+/// [`LAST_ANSWERED`], because its earlier value cannot be restored when transactions are
+/// [undone](crate::stamp::Undo).
 fn answers_on(day: Micros) -> KeyHash {
     KeyHash(about(LAST_ANSWERED, day.0))
 }
@@ -67,31 +72,33 @@ pub(crate) fn first_of_today(mark: &Mark, local: Version, ledger: &Ledger) -> Op
     ledger.newest(&key).is_none().then_some(SilentKey { key, version: Version::new(today, local.origin) })
 }
 
-/// Whether changes leave [room](ANSWERS_ROOM_US). Only the binlog may decide that, by an answer or a [`room_mark`], because every
-/// reader must give the same stamps.
+/// Whether versions are [spaced apart](ANSWERS_ROOM_US). Only the binlog may decide that, by a compensating
+/// write or a [`room_mark`], because every reader must assign the same versions.
 pub(crate) fn has_answers_lately(ledger: &Ledger, time: Micros) -> bool {
     last_days(ledger, time).into_iter().any(|day| ledger.newest(&answers_on(day)).is_some())
 }
 
-/// Whether the version is that of an answer to `change`. Where commits have no fractions of a second, an application's write may
-/// have it too.
+/// Whether the version could be that of a compensating write for `change`. If commit times are whole seconds,
+/// an application's write can have the same version.
 pub(crate) fn may_answer(version: Option<Version>, change: Option<Version>) -> bool {
     version.zip(change).is_some_and(|(version, change)| {
         version.origin != change.origin && version == change.least_above(version.origin)
     })
 }
 
-/// False for nearly all versions, and cheaper than asking after their rows.
+/// A quick test that rules out nearly all versions, without a lookup of their rows.
 pub(crate) fn may_be_an_answer(version: Version, ledger: &dyn LedgerView) -> bool {
     ledger.newest(&LAST_ANSWERED).is_some_and(|last| version.time <= last.time.plus(1))
 }
 
-/// The change that this version of the row answers, which may be an answer too; None: it is none that the ledger knows of.
+/// The change for which this version of the row compensates, which may itself be a compensating write.
+/// Returns `None` if the ledger does not know the version as a compensating write.
 pub(crate) fn answered_by(key: KeyHash, version: Version, ledger: &dyn LedgerView) -> Option<Version> {
     ledger.newest(&answered(key, version.origin)).filter(|change| may_answer(Some(version), Some(*change)))
 }
 
-/// The application's change that this version of the row is, or answers.
+/// The application change that this version of the row represents: the version itself, or the change for
+/// which it compensates.
 pub fn stands_for(key: KeyHash, version: Version, ledger: &dyn LedgerView) -> Version {
     let by_steps = || answered_by(key, version, ledger).map(|change| stands_for(key, change, ledger));
     ledger.newest(&first_answered(key, version)).or_else(by_steps).unwrap_or(version)

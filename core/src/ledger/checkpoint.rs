@@ -1,4 +1,5 @@
-//! The ledger as bytes: a head and one chunk for each sub-map. Format version 1.
+//! Saves the ledger as a checkpoint, and loads it again. A checkpoint of format version 1 consists of a head
+//! and one chunk for each sub-map.
 //!
 //! All numbers are little-endian. Every part ends with the CRC-32 (IEEE) of the bytes before it.
 //!
@@ -7,7 +8,7 @@
 //! | 0..8 | `WEFTLDG` and the format version, 1 |
 //! | 8..28 | SCN up to which (inclusive) the binlog is in the ledger, as [`Scn::to_bytes`] |
 //! | 28..36 | horizon, microseconds |
-//! | 36..44 | time of the last heartbeat, microseconds; all ones: none |
+//! | 36..44 | time of the last heartbeat, microseconds; all ones if there was none |
 //! | 44..52 | number of entries in all sub-maps |
 //! | 52..56 | CRC-32 |
 //!
@@ -15,7 +16,7 @@
 //! |---|---|
 //! | 0..2 | number of the sub-map |
 //! | 2..6 | number of entries |
-//! | 6..14 | the head's SCN, its low eight bytes of XXH3: parts of two checkpoints do not mix |
+//! | 6..14 | 64-bit XXH3 of the head's SCN, so that parts of two checkpoints cannot be mixed |
 //! | 14.. | entries of 29 bytes: key (16, big-endian), time (8), origin (4), removed (1) |
 //! | last 4 | CRC-32 |
 
@@ -39,7 +40,8 @@ const SUB_MAP_HEAD_BYTES: usize = 14;
 const ENTRY_BYTES: usize = 29;
 const CRC_BYTES: usize = 4;
 
-/// Why a checkpoint cannot be loaded: take another one or read the binlog from further back.
+/// Why a checkpoint cannot be loaded. The caller can use another checkpoint, or read the binlog from further
+/// back.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CheckpointError {
     #[error("the data is not a ledger checkpoint of format version 1")]
@@ -54,8 +56,8 @@ pub enum CheckpointError {
     WrongCount { found: u64, named: u64 },
 }
 
-/// An exact image of a ledger at one SCN. Cheap to take; may be encoded on another thread while the
-/// ledger goes on.
+/// An exact snapshot of a ledger at one SCN. It is cheap to take, and can be encoded on another thread while
+/// the ledger keeps changing.
 #[derive(Debug, Clone)]
 pub struct Checkpoint {
     sub_maps: Vec<Arc<VersionTable>>,
@@ -77,12 +79,13 @@ impl Ledger {
 }
 
 impl Checkpoint {
-    /// Up to where (inclusive) the binlog is in it.
+    /// The SCN up to which (inclusive) the checkpoint covers the binlog.
     pub fn scn(&self) -> Scn {
         self.scn
     }
 
-    /// Has whoever loads it read the frames behind `scn` again, though it may have them.
+    /// Lowers the checkpoint's SCN, so that the frames after `scn` are replayed when it is loaded, even if it
+    /// already covers them.
     pub fn set_back(&mut self, scn: Scn) {
         self.scn = self.scn.min(scn);
     }
@@ -93,8 +96,8 @@ impl Checkpoint {
             .chain((0..SUB_MAPS).map(|index| self.encode_sub_map(index)))
     }
 
-    /// As [`Checkpoint::chunks`], releasing each sub-map once it is encoded: from then on the ledger writes
-    /// its own again without a copy.
+    /// Like [`Checkpoint::chunks`], but releases each sub-map once it is encoded. The ledger can then write
+    /// to that sub-map without copying it.
     pub fn into_chunks(mut self) -> impl Iterator<Item = Vec<u8>> {
         std::iter::once(self.encode_head()).chain((0..SUB_MAPS).map(move |index| {
             let chunk = self.encode_sub_map(index);
@@ -165,8 +168,8 @@ impl Loader {
         Ok(Loader { ledger, entries: u64_at(body, 44), next: 0 })
     }
 
-    /// How many bytes the next sub-map has, given at least its first six: what a reader of a file
-    /// or stream must fetch. Not trusted: check it against what is there.
+    /// The length of the next sub-map in bytes, given its first six bytes. The result is untrusted, and must
+    /// be checked against the available input.
     pub fn sub_map_bytes(head: &[u8; 6]) -> usize {
         let entries = u32::from_le_bytes([head[2], head[3], head[4], head[5]]) as usize;
         SUB_MAP_HEAD_BYTES + entries * ENTRY_BYTES + CRC_BYTES
@@ -226,7 +229,7 @@ impl Loader {
     }
 }
 
-/// Looks at the parts of a checkpoint as a [`Loader`] does, and keeps none of them.
+/// Validates the parts of a checkpoint like a [`Loader`], without keeping them in memory.
 #[derive(Debug)]
 pub struct Checker {
     loader: Loader,
@@ -242,7 +245,7 @@ impl Checker {
         Ok(Checker { loader: Loader::new(head)?, entries: 0 })
     }
 
-    /// Looks at the next sub-map; whether it was the last one, and all are sound.
+    /// Validates the next sub-map. Returns true if it was the last one and the whole checkpoint is valid.
     ///
     /// # Errors
     /// As [`Loader::load`] and [`Loader::finish`].

@@ -1,10 +1,11 @@
-//! Keys under which the ledger of a site that [merges](crate::sink::merge) has the versions of a row's columns.
+//! The ledger keys for the versions of single columns, which a site needs for the [merge
+//! rule](crate::sink::merge).
 //!
-//! They are keys like those of rows: marks name them, frames and checkpoints keep them, and whoever reads the binlog
-//! again finds them as they were. So they are part of those formats.
+//! They are handled like row keys: marks name them, frames and checkpoints store them, and rereading the
+//! binlog reproduces them. They are therefore part of those formats.
 //!
-//! When a column was written matters only while an older change may still come. Those keys end in [`BRIEF`], by which
-//! the sweep knows them.
+//! A column's version matters only while an older change can still arrive. Such keys end in the bits
+//! [`BRIEF`], so that the sweep can drop them early.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -14,24 +15,25 @@ use crate::key_hash::{KeyHash, about};
 const BRIEF: u128 = 0xc01d_7e57_b10c;
 const BRIEF_BITS: u128 = (1 << 48) - 1;
 
-/// Named by a mark in place of the [`inserted`] keys of all rows that are inserted behind it: each has its row's version.
-/// Marks are most of what it costs to apply large inserts by version, and would be twice as long.
+/// A mark names this key instead of the [`inserted`] keys of all rows that are inserted after it. Each of
+/// those keys gets its row's version. Marks are the main cost of applying large inserts by version, and would
+/// otherwise be twice as long.
 pub const INSERTS_ARE_WHOLE: KeyHash = KeyHash(1 << 48 | BRIEF);
 
-/// Has the version of the column's last write. Names have no case.
+/// The key for the version of the column's last write. Column names are case-insensitive.
 pub fn written(row: KeyHash, column: &str) -> KeyHash {
     let is_lower = column.bytes().all(|byte| byte.is_ascii() && !byte.is_ascii_uppercase());
     let name = if is_lower { xxh3_64(column.as_bytes()) } else { xxh3_64(column.to_lowercase().as_bytes()) };
     brief(about(row, name))
 }
 
-/// Has the version of the row's last insert, which wrote all columns.
+/// The key for the version of the row's last insert, which wrote all columns.
 pub fn inserted(row: KeyHash) -> KeyHash {
     brief(about(row, 0))
 }
 
-/// Has the version of the row's last delete. It is kept as long as the row's own: an insert says after which delete it
-/// came, however old that is.
+/// The key for the version of the row's last delete. It is kept as long as the row's own key, because an
+/// insert refers to the delete before it, however old that is.
 pub fn deleted(row: KeyHash) -> KeyHash {
     KeyHash(about(row, 1))
 }

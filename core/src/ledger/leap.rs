@@ -1,9 +1,10 @@
-//! Which heartbeats may raise the horizon.
+//! Protects the ledger's horizon against a clock that jumps forward.
 //!
-//! A horizon never falls. Raised by a clock that is days ahead for a moment, it would refuse all that is written in
-//! those days; raised by minutes, it would make the clock look wrong when it is right again. The other sites' times do
-//! not always hold it back: their clocks may have the same wrong source. So a heartbeat that is far ahead of what the
-//! horizon was raised by counts only once the clock has stayed there. After an outage, entries live that much longer.
+//! Heartbeats raise the horizon, and it never decreases. If a clock that is briefly days ahead raised it, all
+//! writes of those days would be rejected. A jump of minutes would make the clock look wrong once it is
+//! corrected. The other sites' times do not always prevent this, because their clocks may have the same
+//! faulty source. A heartbeat that is far ahead therefore counts only after the clock has stayed there for
+//! ten minutes. After an outage, entries expire that much later.
 
 use super::{Ledger, LedgerView};
 use crate::time::{JUMP_MAX_US, Micros};
@@ -16,8 +17,8 @@ pub struct LeapGuard {
 }
 
 impl LeapGuard {
-    /// The time by which this heartbeat may raise the horizon; None: it may not. A ledger without a horizon judges
-    /// it by its first one.
+    /// The time that may be used to raise the horizon after this heartbeat, or `None` if the heartbeat is not
+    /// trusted yet. A ledger without a horizon compares it with its first heartbeat.
     pub fn trusted(&mut self, heartbeat: Micros, ledger: &Ledger, window_us: u64) -> Option<Micros> {
         let reached = match ledger.horizon() {
             Micros::ZERO => ledger.first_heartbeat.unwrap_or(heartbeat),
@@ -30,7 +31,7 @@ impl LeapGuard {
         let leapt_to = self.leapt_to.map_or(heartbeat, |first| first.min(heartbeat));
         let has_stayed = heartbeat.since(leapt_to) >= JUMP_MAX_US;
         self.leapt_to = (!has_stayed).then_some(leapt_to);
-        // Not the heartbeat itself: that may be the next leap.
+        // The heartbeat itself is not returned, because it may be another jump.
         has_stayed.then(|| leapt_to.plus(JUMP_MAX_US))
     }
 }

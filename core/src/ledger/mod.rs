@@ -1,9 +1,12 @@
-//! The ledger: the newest version of each row key that an instance's binlog has shown.
+//! The ledger: a map from each recently changed row key to its newest version in an instance's binlog.
+//! Capture uses it to assign increasing versions, and the applier uses it to detect and decide conflicts.
 //!
-//! It is a function of the binlog up to an SCN, never of when it was read: whoever reads the same
-//! prefix holds the same ledger and stamps alike. Entries are dropped once they are older than the
-//! horizon; an entry below the horizon does not exist for anyone, whether its memory is already
-//! free or not, so that the pace of the sweep shows in nothing but memory.
+//! The ledger depends only on the binlog up to an SCN, and never on when that was read. All nodes that read
+//! the same binlog therefore have the same ledger and assign the same versions.
+//!
+//! Entries expire when they are older than the *horizon*, which trails the clock by the conflict window. An
+//! expired entry is invisible at once, even before the sweep has freed it, so the speed of the sweep affects
+//! only memory use.
 
 pub mod answers;
 pub mod checkpoint;
@@ -23,11 +26,11 @@ use crate::time::{JUMP_MAX_US, Micros};
 use crate::version::Version;
 use table::VersionTable;
 
-/// What the deciding code may ask of a ledger.
+/// The read-only interface of a ledger, for the code that decides conflicts.
 pub trait LedgerView {
     /// The newest version of the key; None if it was not changed since the horizon.
     fn newest(&self, key: &KeyHash) -> Option<Version>;
-    /// Entries older than this were dropped: a change older than it cannot be decided any more.
+    /// Entries older than this time have expired, so conflicts of older changes can no longer be decided.
     fn horizon(&self) -> Micros;
     /// A time that no site's horizon has reached, for evictions.
     fn eviction_floor(&self) -> Micros;
@@ -35,46 +38,48 @@ pub trait LedgerView {
     fn now(&self) -> Option<Micros> {
         None
     }
-    /// The version of which an earlier part of the large transaction that is being applied found that the key has it already.
+    /// While a large transaction is applied: the version that one of its earlier parts found the key to have
+    /// already.
     fn came_again(&self, _key: &KeyHash) -> Option<Version> {
         None
     }
-    /// When capture last went on behind a gap. Of changes from before that time the ledger may know nothing.
+    /// When capture last resumed after a gap. The ledger may lack changes from before that time.
     fn gap_end(&self) -> Option<Micros> {
         self.newest(&GAP_END).map(|version| version.time)
     }
-    /// These keys will be asked for next.
+    /// Prefetches the keys that will be looked up next.
     fn fetch(&self, _keys: &mut dyn Iterator<Item = KeyHash>) {}
 }
 
-/// An entry like that of a row, so that checkpoints and followers keep it and the horizon ends it: part of those formats.
+/// The key under which the end of a gap is stored. It is an ordinary entry, so checkpoints and followers keep
+/// it and it expires like a row. The value is part of the stored formats.
 pub const GAP_END: KeyHash = KeyHash(1);
 
 /// Number of sub-maps. Keys are spread by their first byte, so that no growth, sweep or checkpoint
 /// step touches more than a 256th of the ledger.
 pub const SUB_MAPS: usize = 256;
 
-/// Key -> newest version, for ten million keys and more at 33 to 42 bytes a key.
+/// Maps keys to their newest version. It holds ten million keys and more, at 33 to 42 bytes each.
 ///
-/// Sub-maps are shared with checkpoints under way and copied when next written: a checkpoint of a
-/// live ledger is exact and costs its writer at most one copy of each sub-map.
+/// Sub-maps are shared with running checkpoints and are copied on write. A checkpoint of a live ledger is
+/// therefore exact, and costs the writer at most one copy of each sub-map.
 #[derive(Debug, Clone)]
 pub struct Ledger {
     sub_maps: Vec<Arc<VersionTable>>,
     scn: Scn,
     horizon: Micros,
-    /// No change that is older comes any more: versions of [`columns`] are swept below it.
+    /// No older change can still arrive, so older versions of [`columns`] are swept.
     columns_horizon: Micros,
     heartbeat: Option<Micros>,
-    /// The first that it knew since it was made or loaded.
+    /// The first heartbeat since the ledger was created or loaded.
     first_heartbeat: Option<Micros>,
     /// Length of the conflict window.
     window_us: Option<u64>,
-    /// The time of the newest version that it has had, for [`rekeyed`].
+    /// The time of the newest version that was ever recorded, for [`rekeyed`].
     greatest_time: Micros,
-    /// The sub-map that the sweep comes to next; `SUB_MAPS` when the sweep is through.
+    /// The next sub-map to sweep, or `SUB_MAPS` if the sweep is finished.
     sweep: usize,
-    /// Entries were recorded since the last whole transaction.
+    /// Whether entries were recorded since the last complete transaction.
     midway: bool,
 }
 
@@ -96,8 +101,9 @@ impl Default for Ledger {
 }
 
 impl Ledger {
-    /// Makes `version` the key's newest, unless a greater one is known, and gives the one that was the
-    /// [newest](LedgerView::newest) before. [`KeyHash::NONE`] and versions older than the horizon are not kept.
+    /// Records `version` for the key unless a greater one is known, and returns the previous
+    /// [newest](LedgerView::newest) version. [`KeyHash::NONE`] and versions older than the horizon are not
+    /// stored.
     pub fn record(&mut self, key: KeyHash, version: Version) -> Option<Version> {
         if key == KeyHash::NONE || version.time < self.horizon {
             return self.newest(&key);
@@ -110,15 +116,15 @@ impl Ledger {
         before.filter(|before| before.time >= self.horizon)
     }
 
-    /// Capture goes on at this time, and has not read what came before: see [`LedgerView::gap_end`].
+    /// Records that capture resumes at this time after a gap. See [`LedgerView::gap_end`].
     pub fn note_gap_end(&mut self, now: Micros) {
         let midway = self.midway;
         self.record(GAP_END, Version::new(now, InstanceId(0)));
         self.midway = midway;
     }
 
-    /// Whether it holds entries of a transaction that has not ended. That one could not be stamped again
-    /// as it was: its rows would have to rise above themselves.
+    /// Whether the ledger has entries of an unfinished transaction. If that transaction were stamped again,
+    /// it would get different versions, because its rows would be raised above their own entries.
     pub fn is_midway(&self) -> bool {
         self.midway
     }
@@ -144,8 +150,8 @@ impl Ledger {
         self.sub_maps.iter().map(|table| table.size_bytes()).sum()
     }
 
-    /// Raises the horizon to `before` (exclusive: entries of that time stay) and starts a sweep of
-    /// what fell under it. The memory is freed by [`Ledger::sweep`]. A horizon never falls.
+    /// Raises the horizon to `before`, and starts a sweep. Entries of exactly that time stay. The memory is
+    /// freed by [`Ledger::sweep`]. The horizon never decreases.
     pub fn raise_horizon(&mut self, before: Micros) {
         if before > self.horizon {
             self.horizon = before;
@@ -153,8 +159,9 @@ impl Ledger {
         }
     }
 
-    /// Takes over the horizon of a ledger of the same binlog that may be further: as far as the heartbeats allow
-    /// that this one has seen. What comes next here was stamped by the other before its horizon got there.
+    /// Adopts the horizon of another ledger of the same binlog, but only as far as this ledger's heartbeats
+    /// allow. The other ledger may be ahead, and it stamped the transactions that come next before its
+    /// horizon got that far.
     pub fn follow_horizon(&mut self, horizon: Micros, window_us: u64) {
         let allowed = self.heartbeat.map_or(Micros::ZERO, |heartbeat| heartbeat.minus(window_us));
         match horizon <= allowed && horizon > Micros::ZERO {
@@ -163,14 +170,16 @@ impl Ledger {
         }
     }
 
-    /// This binlog and every inbound channel have passed the time: raises the horizon to a conflict window before it.
+    /// Records that this binlog and every inbound channel have passed `time`, and raises the horizon to one
+    /// conflict window before it.
     pub fn note_passed(&mut self, time: Micros, window_us: u64) {
-        // A stamp is at most one jump behind its heartbeat; the other is to spare.
+        // A version is at most `JUMP_MAX_US` older than its heartbeat. The factor 2 is a safety margin.
         self.columns_horizon = self.columns_horizon.max(time.minus(2 * JUMP_MAX_US));
         self.raise_horizon(time.minus(window_us));
     }
 
-    /// Sweeps the next sub-map; None once the sweep is through, else how many entries it dropped.
+    /// Sweeps the next sub-map, and returns how many entries were dropped. Returns `None` once the sweep is
+    /// finished.
     pub fn sweep(&mut self) -> Option<usize> {
         let table = self.sub_maps.get_mut(self.sweep)?;
         self.sweep += 1;
@@ -184,18 +193,19 @@ impl Ledger {
         Some(stale)
     }
 
-    /// How far the horizon may be raised: one conflict window of `window_us` microseconds before the
-    /// last heartbeat of this binlog, and before what every inbound channel has passed (`inbound`, by
-    /// the sources' time).
+    /// How far the horizon may be raised. The result is one conflict window (`window_us`) before the earlier
+    /// of two times: the last heartbeat in this binlog, and the source time that every inbound channel has
+    /// passed (`inbound`).
     ///
-    /// The window is needed below `inbound` too. What comes behind a watermark may be older than the
-    /// watermark's time: commit times are whole seconds of a statement's start, heartbeats are
-    /// microseconds of now.
+    /// The window is needed before `inbound` too, because a change after a watermark may be older than the
+    /// watermark's time. Commit times can be the start of a statement in whole seconds, whereas heartbeats
+    /// have the current time in microseconds.
     pub fn horizon_at(heartbeat: Micros, inbound: Micros, window_us: u64) -> Micros {
         heartbeat.min(inbound).minus(window_us)
     }
 
-    /// Raises the horizon to `before` and sweeps all sub-maps at once: how many entries were dropped.
+    /// Raises the horizon to `before`, sweeps all sub-maps at once, and returns how many entries were
+    /// dropped.
     pub fn expire(&mut self, before: Micros) -> usize {
         self.raise_horizon(before);
         std::iter::from_fn(|| self.sweep()).sum()
@@ -206,14 +216,16 @@ impl Ledger {
         self.scn
     }
 
-    /// Everything up to this SCN (inclusive) is recorded, and nothing behind it. A capture that goes on at
-    /// the newest frame reads again what left none, so a lower SCN than before is no news.
+    /// Notes that everything up to this SCN (inclusive) is recorded, and nothing after it. A lower SCN than
+    /// before is ignored, because a capture that resumes at the newest frame rereads transactions that left
+    /// no frame.
     pub fn advance(&mut self, scn: Scn) {
         self.scn = self.scn.max(scn);
         self.midway = false;
     }
 
-    /// One that is at `scn` and this heartbeat again, where the keys had these versions, or none. The horizon stays.
+    /// Returns a copy that is rewound to `scn` and this heartbeat. `keys` has the version, if any, that each
+    /// affected key had then. The horizon is unchanged.
     pub(crate) fn set_back(
         &self,
         scn: Scn,
@@ -235,19 +247,20 @@ impl Ledger {
         self.heartbeat
     }
 
-    /// Says how long the conflict window is, in microseconds.
+    /// Sets the length of the conflict window, in microseconds.
     pub fn set_window(&mut self, window_us: u64) {
         self.window_us = Some(window_us);
     }
 
-    /// Length of the conflict window in microseconds; None: nobody said it yet.
+    /// The length of the conflict window in microseconds, or `None` if it has not been set.
     pub fn window_us(&self) -> Option<u64> {
         self.window_us
     }
 
-    /// A heartbeat came by in the binlog. Where the clock fell it was ahead before, and is right now: what it said
-    /// counts no longer. But not where it fell behind what all sites had reached when the horizon was raised: then it
-    /// is wrong now, and what is written would be older than other sites remember.
+    /// Records a heartbeat from the binlog. If the time went backwards, the clock is assumed to have been
+    /// ahead and to be correct now. The exception is a time before what all sites had reached when the
+    /// horizon was raised. Then the clock is wrong now, and the heartbeat is ignored, because new writes
+    /// would be older than other sites remember.
     pub fn note_heartbeat(&mut self, written: Micros) {
         let reached = self.window_us.map_or(Micros(u64::MAX), |window_us| self.horizon.plus(window_us));
         let before = self.heartbeat.filter(|before| written < *before && written < reached);
@@ -271,18 +284,18 @@ impl LedgerView for Ledger {
 
     /// Half a conflict window before the last heartbeat.
     ///
-    /// Whoever gets an eviction has passed nothing of this binlog that is newer, and keeps a whole
-    /// window below that. This ledger's own horizon says nothing about theirs: while a link into this
-    /// site is cut it stands still, and theirs do not. Only where the window is not known it must do:
-    /// halfway from there.
+    /// A site that receives the eviction has passed nothing newer in this binlog, and its horizon is a whole
+    /// window earlier. This ledger's own horizon says nothing about theirs, because it stalls while a link
+    /// into this site is down, and theirs do not. Only if the window is unknown is the result halfway between
+    /// this horizon and the heartbeat.
     fn eviction_floor(&self) -> Micros {
         let heartbeat = self.heartbeat.unwrap_or(self.horizon);
         let halfway = self.horizon.plus(heartbeat.since(self.horizon) / 2);
         self.window_us.map_or(halfway, |window_us| heartbeat.minus(window_us / 2).max(self.horizon))
     }
 
-    /// Each key is somewhere else in memory. Asked for one by one, with a decision behind each, they are waited for
-    /// one by one; reads that nothing hangs on come in side by side.
+    /// Each lookup is a cache miss. Lookups that are each followed by a decision wait for memory one after
+    /// the other, whereas these independent reads overlap.
     fn fetch(&self, keys: &mut dyn Iterator<Item = KeyHash>) {
         let touched = keys.fold(0_u32, |all, key| all ^ self.sub_maps[sub_map_of(key)].touch(key));
         std::hint::black_box(touched);

@@ -1,11 +1,13 @@
-//! One sub-map: open addressing over entries of 28 bytes, in the order of their keys.
+//! The hash table for one sub-map of the ledger. It uses open addressing, with entries of 28 bytes that are
+//! sorted by key.
 //!
-//! Keys are hashes already, so their bits choose the place, and the greater key has no earlier one. An entry stands at
-//! its place or behind it, with no gap between, and all stand in order: so a key that is not there, as that of each
-//! new row, is known after a step or two and not at the next gap, which is some twenty entries away in a full table.
+//! Keys are hashes already, so their bits give an entry's home position, and a greater key never has an
+//! earlier one. An entry is at or after its home position, with no empty slot in between. Because entries are
+//! sorted, a lookup of an absent key, as for every new row, ends after a step or two. Otherwise it would run
+//! to the next empty slot, which is about twenty entries away in a full table.
 //!
-//! It grows by a quarter and not by doubling: at ten million keys a doubling map is on average a
-//! third empty, and all sub-maps double at nearly the same time.
+//! The table grows by a quarter instead of doubling. At ten million keys, a doubling map is on average a
+//! third empty, and all sub-maps would double at nearly the same time.
 
 use crate::instance::InstanceId;
 use crate::key_hash::KeyHash;
@@ -15,16 +17,18 @@ use crate::version::Version;
 /// Bytes of an entry, in memory and in checkpoints.
 pub const ENTRY_BYTES: usize = 28;
 
-/// Allocators map blocks of this size on their own and give them back at once when they are free.
+/// Allocators map blocks of this size separately, and return them to the system as soon as they are freed.
 pub const OWN_BLOCK_BYTES: usize = 1 << 20;
-/// A table this large gets such a block, though it writes to a part of it only. All sub-maps outgrow theirs at nearly
-/// the same time, and in an allocator's heap they would leave holes of half the ledger's size.
+/// A table of this size gets a separately mapped block, although it writes to only part of it. All sub-maps
+/// grow at nearly the same time, and on the allocator's heap they would leave holes of half the ledger's
+/// size.
 const LARGE_BYTES: usize = 64 << 10;
 
 /// Set in the packed time of a version that was evicted. Times are below 2^62.
 const REMOVED: u64 = 1 << 63;
 
-/// An entry, or with a zero key an empty slot. Aligned to four bytes and not to sixteen, or it would take 32.
+/// An entry, or an empty slot if the key is zero. With an alignment of sixteen instead of four, it would take
+/// 32 bytes.
 #[derive(Debug, Clone, Copy)]
 #[repr(C, packed(4))]
 struct LedgerSlot {
@@ -64,7 +68,7 @@ impl LedgerSlot {
 /// Key -> version.
 #[derive(Debug, Default)]
 pub struct VersionTable {
-    /// Some more than there are places: entries of the last places may stand behind them.
+    /// There can be more slots than home positions, because entries near the end overflow.
     slots: Vec<LedgerSlot>,
     places: usize,
     len: usize,
@@ -117,7 +121,7 @@ impl VersionTable {
         self.slots.get(self.place((key.0 >> 64) as u64)).map_or(0, |slot| slot.origin)
     }
 
-    /// Keeps the greater of the versions; gives the one that was there.
+    /// Stores the greater of the two versions, and returns the previous one.
     pub fn record(&mut self, key: KeyHash, version: Version) -> Option<Version> {
         if (self.len + 1) * 7 > self.places * 6 {
             *self = VersionTable::of(self.places * 5 / 4 + 8, self.entries());
@@ -136,7 +140,7 @@ impl VersionTable {
         Some(before)
     }
 
-    /// A copy, in memory of its own size, without some entries.
+    /// Returns a copy without the stale entries, in an allocation that fits the rest.
     pub fn without(&self, is_stale: impl Fn(KeyHash, Version) -> bool) -> VersionTable {
         let kept = || self.entries().filter(|slot| !is_stale(slot.key(), slot.version()));
         VersionTable::of(places_for(kept().count()), kept())
@@ -157,12 +161,13 @@ impl VersionTable {
         ((bits * self.places as u64) >> 32) as usize
     }
 
-    /// The slot that holds the key; else the one where it would go, which may be another's or none yet.
+    /// Returns the slot that holds the key, or else the slot where it belongs. That slot may be occupied, or
+    /// beyond the end.
     fn find(&self, key: KeyHash) -> Result<usize, usize> {
         let from = self.place((key.0 >> 64) as u64);
         let Some(slots) = self.slots.get(from..) else { return Err(from) };
         for (at, slot) in (from..).zip(slots) {
-            // A gap has the key that rows without one have.
+            // An empty slot must not match, although its key equals that of rows without a primary key.
             if slot.is_empty() || slot.key() > key {
                 return Err(at);
             }
@@ -173,7 +178,7 @@ impl VersionTable {
         Err(self.slots.len())
     }
 
-    /// Puts an entry there; those behind it move up to the next gap.
+    /// Inserts an entry at this slot, and shifts the following entries up to the next empty slot.
     fn insert(&mut self, at: usize, entry: LedgerSlot) {
         let behind = self.slots.get(at..).unwrap_or_default();
         let gap = at + behind.iter().position(LedgerSlot::is_empty).unwrap_or(behind.len());
@@ -183,17 +188,17 @@ impl VersionTable {
         self.len += 1;
     }
 
-    /// Sees to it that the slot is there.
+    /// Extends the table so that it has this slot.
     fn reach(&mut self, at: usize) {
         if at >= self.slots.len() {
-            // Not twice as much memory for one slot.
+            // Avoid doubling the allocation for one slot.
             self.slots.reserve_exact(at + 1 - self.slots.len());
             self.slots.resize(at + 1, EMPTY);
         }
     }
 }
 
-/// No slots yet, and memory for so many.
+/// An empty vector with capacity for this many slots.
 fn room_for(slots: usize) -> Vec<LedgerSlot> {
     let is_large = slots * ENTRY_BYTES >= LARGE_BYTES;
     Vec::with_capacity(if is_large { slots.max(OWN_BLOCK_BYTES.div_ceil(ENTRY_BYTES)) } else { slots })
@@ -203,7 +208,7 @@ fn places_for(entries: usize) -> usize {
     if entries == 0 { 0 } else { entries * 7 / 6 + 2 }
 }
 
-/// Slots that are kept behind the last place.
+/// The number of overflow slots that are reserved after the last home position.
 fn behind(places: usize) -> usize {
     (places / 8).min(64)
 }

@@ -1,7 +1,8 @@
-//! The encoding of a mark's body.
+//! Encodes and decodes the column `weft.mark.body`, which holds a direction's position and the versions of
+//! the rows that it applies.
 //!
-//! A mark is written in the lowest format that has a part for all its contents. Varints are unsigned LEB128 of at most
-//! ten bytes.
+//! A mark is written in the lowest format that has a part for all its contents. Varints are unsigned LEB128
+//! of at most ten bytes.
 //!
 //! | part | formats | content |
 //! |---|---|---|
@@ -16,22 +17,23 @@
 //! | requests | 5 | as the carried rows |
 //! | GTIDs | 5 | varint length, then the bytes that `applied_gtids` describes |
 //!
-//! *SCN*: one byte that says which is the first field to differ from the SCN before it, then from
-//! that field on: the field's growth, and the fields after it as they are; all varints.
+//! An *SCN* is stored relative to the one before it. A tag byte identifies the first field that differs. That
+//! field's increase and the values of the later fields follow as varints.
 //!
 //! | tag | follows |
 //! |---|---|
-//! | 0 | epoch, log_index, log_pos, row as they are |
-//! | 1 | growth of log_index, log_pos, row |
-//! | 2 | growth of log_pos, row |
-//! | 3 | growth of row |
-//! | 4 | nothing: equal |
+//! | 0 | the values of epoch, log_index, log_pos and row |
+//! | 1 | the increase of log_index, then log_pos and row |
+//! | 2 | the increase of log_pos, then row |
+//! | 3 | the increase of row |
+//! | 4 | nothing, because the SCNs are equal |
 //!
-//! A *short* run is one whole transaction, shortly after the bound before it in the same file: two bytes, big-endian,
-//! the growth of log_pos and [`SHORT`]. Where shards share a backlog of many tables, nearly all are.
+//! A *short* run is one whole transaction that closely follows the previous bound in the same file. It takes
+//! two bytes, big-endian: the increase of log_pos plus [`SHORT`]. When shards share a backlog of many tables,
+//! nearly all runs are short.
 //!
-//! *Version*: varint time in microseconds, below [`TIME_MAX`]; origin `u32` little-endian; one byte,
-//! 1 if removed, else 0.
+//! A *version* is a varint time in microseconds, below [`TIME_MAX`]; the origin as `u32` little-endian; and
+//! one byte that is 1 if the row was removed, or else 0.
 
 mod applied_gtids;
 mod legacy;
@@ -51,7 +53,7 @@ pub const FORMAT: u8 = 5;
 const FORMAT_CARRYING: u8 = 4;
 /// First byte of marks that carry nothing.
 const FORMAT_BARE: u8 = 3;
-/// The first byte of a short run is this or greater, and that of an SCN less.
+/// The first two bytes of a short run are at least this value, and those of an SCN are less.
 const SHORT: u16 = 8 << 8;
 /// Times at or above this (in the year 148,108) are refused, so that a damaged mark cannot push the
 /// stamps of a site to the end of time.
@@ -245,7 +247,7 @@ fn put_scn(out: &mut Vec<u8>, before: Scn, scn: Scn) {
     let fields = |scn: Scn| [u64::from(scn.epoch), u64::from(scn.log_index), scn.log_pos, u64::from(scn.row)];
     let (old, new) = (fields(before), fields(scn));
     let differs = (0..4).find(|&i| old[i] != new[i]).unwrap_or(4);
-    // A field that falls has no growth: written whole, under tag 0.
+    // A field that decreased cannot be stored as an increase, so the whole SCN is written with tag 0.
     let tag = if differs < 4 && new[differs] < old[differs] { 0 } else { differs };
     out.push(tag as u8);
     for i in tag..4 {
@@ -296,8 +298,8 @@ impl<'a> Input<'a> {
         Err(MarkError::OutOfRange(what))
     }
 
-    /// A count of things of at least `bytes_each` bytes: never more than the rest can hold, so that
-    /// a damaged count reserves nothing.
+    /// Reads a count of items that take at least `bytes_each` bytes. A count that the remaining input cannot
+    /// hold is refused, so that it never causes a large allocation.
     fn count(&mut self, bytes_each: usize, what: &'static str) -> Result<usize, MarkError> {
         let count = self.varint(what)?;
         if count > (self.bytes.len() / bytes_each) as u64 {

@@ -1,3 +1,6 @@
+//! Tests that marks survive encoding and decoding, that their bytes stay stable, and that damaged marks are
+//! refused.
+
 use proptest::collection::vec;
 use proptest::prelude::*;
 

@@ -1,34 +1,40 @@
-//! What is applied, by GTID. An SCN is a place in the files of one server: where a site loses frames that it had sent, and
-//! reads them again from a promoted replica, they come under other SCNs, and only their GTIDs are the same.
+//! Tracks by GTID which transactions a direction has applied, so that none is applied twice after a failover
+//! at the source.
+//!
+//! An SCN is a position in the binlog of one server. If the source site loses frames that it has already
+//! sent, it reads them again from a promoted replica. They then arrive with other SCNs, and only their GTIDs
+//! are the same.
 
 use super::receipts::Receipts;
 pub use super::series::{GtidSeries, PulledGtid};
 use crate::gtid::{Interval, Intervals};
 use crate::time::Micros;
 
-/// The transactions that a line has applied or skipped. It may say less, but with a transaction it has all that this
-/// followed in any row: one that came again would else undo one that does not.
+/// The transactions that a direction, or one of its held-table queues, has applied or skipped. The set may be
+/// incomplete. But if it contains a transaction, it also contains all earlier ones that changed the same
+/// rows. Otherwise a repeated transaction could undo one that is skipped.
 ///
-/// No server is ever forgotten. Like a server's own GTID state, this grows with the number of servers that have been the
-/// primary, and not with the number of switches.
+/// No server is ever forgotten. Like a server's own GTID state, this grows with the number of servers that
+/// have been the primary, and not with the number of switches.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AppliedGtids {
-    /// `all` says nothing of the epochs before this one.
+    /// `all` has no entries for the epochs before this one.
     pub(super) from_epoch: u32,
     pub(super) all: Vec<SeriesApplied>,
     /// Transactions that may have been applied, in whole or in part. If they come again they are applied again.
     pub(super) doubted: Vec<SeriesApplied>,
-    /// The commit time of the first transaction that the line received.
+    /// The commit time of the first transaction that was received.
     pub(super) first_commit: Option<Micros>,
     pub receipts: Receipts,
 }
 
-/// Of one series, in one epoch.
+/// The applied GTID numbers of one series in one epoch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct SeriesApplied {
     pub epoch: u32,
     pub series: GtidSeries,
-    /// None of them was committed later. A server that has lost commits gives their numbers to later ones.
+    /// The latest commit time among them. It is needed because a server that has lost commits reuses their
+    /// numbers.
     pub newest: Micros,
     pub numbers: Intervals,
     /// The greater numbers were heartbeats. A server may lose those without any harm, and use their numbers again.
@@ -61,7 +67,7 @@ impl SeriesApplied {
 }
 
 impl AppliedGtids {
-    /// Whether the transaction came in an earlier epoch too. Within one, SCNs tell.
+    /// Whether the transaction was already applied in an earlier epoch. Within one epoch, SCNs decide that.
     pub fn had_before(&self, gtid: &PulledGtid) -> bool {
         let has = |one: &SeriesApplied| gtid.commit_time <= one.newest && one.numbers.contains(gtid.alone());
         self.all.iter().any(|one| one.is_before(gtid) && has(one))
@@ -78,12 +84,14 @@ impl AppliedGtids {
         self.all.iter().any(|one| one.is_before(gtid) && one.numbers.contains(gtid.alone()))
     }
 
-    /// The greatest number of its series that came as a change in an earlier epoch; 0: none.
+    /// The greatest number in the GTID's series that arrived as a change in an earlier epoch, or 0 if there
+    /// is none.
     pub fn last_change_before(&self, gtid: &PulledGtid) -> u64 {
         self.earlier_of(gtid).map(|one| one.last_change).max().unwrap_or(0)
     }
 
-    /// Whether the transaction seems to be from before the line began, and to be read again after a failover.
+    /// Whether the transaction seems to be from before replication began, and to have been read again after a
+    /// failover.
     pub fn is_before_start(&self, gtid: &PulledGtid) -> bool {
         self.first_commit.is_some_and(|first| gtid.commit_time < first) && self.may_repeat_in(gtid.epoch)
     }
@@ -96,8 +104,8 @@ impl AppliedGtids {
         newest(true).is_some_and(|earlier| newest(false) <= Some(earlier))
     }
 
-    /// Whether this epoch may yet bring a change that this line has applied and the `other` has not. If the two were
-    /// [joined](AppliedGtids::joined_with) now, that change could be neither applied nor skipped.
+    /// Whether this epoch may still bring a change that is applied in this set but not in `other`. If the two
+    /// were [joined](AppliedGtids::joined_with) now, that change could be neither applied nor skipped.
     pub fn is_ahead_of(&self, other: &AppliedGtids, epoch: u32) -> bool {
         let lacks = |ours: &SeriesApplied| {
             let of_series = other.entries().filter(|theirs| theirs.series == ours.series);
@@ -119,12 +127,12 @@ impl AppliedGtids {
         self.entries().filter(|one| one.is_before(gtid))
     }
 
-    /// Takes this one transaction in.
+    /// Adds this one transaction.
     pub fn add(&mut self, gtid: &PulledGtid) {
         self.take(&SeriesApplied::of(gtid), [gtid.alone()]);
     }
 
-    /// Takes it in with all of its series before it, also those that no pull has brought.
+    /// Adds the transaction and all earlier ones of its series, including those that were never pulled.
     pub fn add_up_to(&mut self, gtid: &PulledGtid) {
         self.take(&SeriesApplied::of(gtid), [gtid.and_all_before()]);
     }
@@ -154,8 +162,8 @@ impl AppliedGtids {
         self.receipts.unite(&other.receipts);
     }
 
-    /// What holds for the tables of two lines that are both at one watermark in this epoch. Of an earlier epoch, one line may
-    /// have got transactions that the other has yet to get in this one. Those are only doubted.
+    /// The combined set for two queues that are at the same watermark in this epoch. In an earlier epoch, one
+    /// may have received transactions that the other has yet to receive in this epoch. Those become doubted.
     pub fn joined_with(&self, other: &AppliedGtids, epoch: u32) -> AppliedGtids {
         let mut joined = AppliedGtids { all: Vec::new(), ..self.clone() };
         joined.unite(&AppliedGtids { all: Vec::new(), ..other.clone() });
@@ -171,7 +179,7 @@ impl AppliedGtids {
         joined
     }
 
-    /// What is said of the epochs before this one, now or later, is only doubted.
+    /// Treats all transactions of earlier epochs as doubted, including those that are added later.
     pub fn forget_before(&mut self, epoch: u32) {
         if epoch > self.from_epoch {
             self.from_epoch = epoch;
@@ -191,8 +199,9 @@ impl AppliedGtids {
         self.settle_doubts();
     }
 
-    /// What is known to be applied is no longer doubted. The newest epoch settles nothing of an earlier one, because a
-    /// replica that commits out of order may still bring lower numbers in it.
+    /// Removes from the doubted numbers those that are known to be applied. The newest epoch removes no
+    /// doubts of an earlier one, because a replica that commits out of order may still send lower numbers in
+    /// it.
     fn settle_doubts(&mut self) {
         let newest_epoch = self.all.iter().map(|one| one.epoch).max().unwrap_or(0);
         for doubted in &mut self.doubted {
@@ -222,8 +231,9 @@ fn take_into(list: &mut Vec<SeriesApplied>, of: &SeriesApplied, numbers: impl In
     list.retain(|one| !one.numbers.is_empty());
 }
 
-/// Leaves to the earlier epochs of a series only what its last finished one has not come to. The newest epoch takes nothing
-/// from them: a replica that commits out of order may still bring lower numbers in it.
+/// Removes from the earlier epochs of a series the numbers that its last finished epoch covers. The newest
+/// epoch is not used for this, because a replica that commits out of order may still send lower numbers in
+/// it.
 fn absorb(list: &mut [SeriesApplied], series: GtidSeries) {
     let newest_epoch = list.iter().map(|one| one.epoch).max().unwrap_or(0);
     let finished =

@@ -1,9 +1,12 @@
-//! The mark: the row of `weft.mark` that Weft writes first in every transaction that it applies.
+//! The mark: the row of `weft.mark` that Weft writes first in every transaction that it applies. This one
+//! write has four purposes:
 //!
-//! One write, four duties: it cuts loops (what follows is foreign), it is the checkpoint (position
-//! and data commit together), it fences old owners (the update matches only while the stored epoch
-//! is not newer), and it carries the versions of the foreign rows to everyone who reads the target's
-//! binlog. The body's layout is in [`codec`], versioned by its first byte.
+//! - It prevents loops, because it shows that the rows after it came from another instance.
+//! - It stores the direction's position, which thus commits together with the data.
+//! - It fences off a replaced node, because the update matches only while the stored epoch is not newer.
+//! - It gives the versions of the applied rows to every reader of the target's binlog.
+//!
+//! The layout of the body is described in [`codec`]. Its first byte is the format version.
 
 pub mod codec;
 pub mod gtids;
@@ -21,15 +24,15 @@ use crate::transaction::note::RowNote;
 use crate::version::Version;
 use gtids::AppliedGtids;
 
-/// Raised by every recovery of a direction; a write with an older one matches no row. No two recoveries
-/// give the same one, not even where a target lost the first of them together with its last commits: see
+/// The fencing token of a direction. Every recovery raises it, and a write with an older one matches no row.
+/// No two recoveries get the same epoch, even if the target lost the first of them with its last commits: see
 /// [`Epoch::raised`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Epoch(pub u64);
 
 impl Epoch {
-    /// The epoch of a recovery that finds this one in the marks, at `now` by the target's clock: the time
-    /// in microseconds, or the next number where the clock is behind.
+    /// The next epoch after this stored one. It is the target's time `now` in microseconds, or the next
+    /// number if the clock is behind.
     pub fn raised(self, now: Micros) -> Epoch {
         Epoch(now.0.max(self.0 + 1))
     }
@@ -44,18 +47,18 @@ pub struct Mark {
     pub watermark: Scn,
     /// Source time of the watermark.
     pub watermark_time: Micros,
-    /// What this shard applied above the watermark, rising, not overlapping.
+    /// The ranges that this shard has applied after the watermark, ascending and without overlaps.
     pub runs: Vec<ScnRange>,
-    /// The same transactions as they are known at another server of the source.
+    /// The applied transactions by GTID, which identifies them on any server of the source.
     pub gtids: AppliedGtids,
     /// The keys of the rows that follow in this transaction, with their versions. A row that is not
     /// named is a local change. Keys whose change leaves no row event are named too.
     pub named: Vec<Named>,
     /// Rows deleted everywhere because a newer row took one of their unique keys.
     pub evictions: Vec<Eviction>,
-    /// Changes that may have left no row event before this mark, although they gave their keys a
-    /// version, at an instance that passes rows on: whoever gets them by way of it needs them. A mark of
-    /// its own, behind the rows and what they are named by.
+    /// Changes that gave their keys a version but may have left no row event before this mark. A relay
+    /// includes them, because the sites that it forwards to need them. They go into a separate mark, after
+    /// the rows and the marks that name those.
     pub carried: Vec<Carried>,
     /// The notes of rows that this mark names or carries.
     pub notes: Vec<Noted>,
@@ -64,19 +67,20 @@ pub struct Mark {
 }
 
 impl Mark {
-    /// A mark that claims all up to the watermark, and no more.
+    /// A mark that records only the watermark.
     pub fn at(source: InstanceId, watermark: Scn, watermark_time: Micros) -> Mark {
         let (runs, gtids, named, evictions, carried, notes, requests) = Default::default();
         Mark { source, watermark, watermark_time, runs, gtids, named, evictions, carried, notes, requests }
     }
 
-    /// A mark that claims as much and names nothing: the rows behind it are local changes.
+    /// A mark with the same position that names no keys, so the rows after it count as local changes.
     pub fn unnamed(&self) -> Mark {
         let (runs, gtids) = (self.runs.clone(), self.gtids.clone());
         Mark { runs, gtids, ..Mark::at(self.source, self.watermark, self.watermark_time) }
     }
 
-    /// Claims everything up to `to` as well. Behind a gap the same GTIDs may name other transactions.
+    /// Moves the watermark forward to `to`. The GTIDs are cleared, because after a gap they may identify
+    /// other transactions.
     pub fn skip_to(&mut self, to: Scn) {
         self.gtids = AppliedGtids::default();
         self.watermark = self.watermark.max(to);
@@ -115,13 +119,13 @@ impl Noted {
         groups.into_iter().map(|((version, note), keys)| Noted { version, note, keys }).collect()
     }
 
-    /// The note by each key and version.
+    /// The note for each key and version.
     pub fn entries(&self) -> impl Iterator<Item = ((KeyHash, Version), RowNote)> {
         self.keys.iter().map(|key| ((*key, self.version), self.note))
     }
 }
 
-/// A change that the mark carries in case that it leaves no row event of its own.
+/// A change that the mark carries in case it leaves no row event of its own.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Carried {
     pub key: KeyHash,
@@ -136,7 +140,7 @@ pub struct Eviction {
     pub key: KeyHash,
     /// The evicted version, with `removed` set.
     pub version: Version,
-    /// Canonical table map and delete rows event of the row, where this instance's own binlog has
-    /// none because the row was never there; else empty.
+    /// The canonical table map and delete rows event of the row, if the row never existed at this instance
+    /// and so left no event in its binlog. Otherwise it is empty.
     pub events: Vec<u8>,
 }

@@ -13,7 +13,8 @@ use crate::stop::{Reason, StopCode};
 use crate::time::Micros;
 use crate::transaction::TransactionHeader;
 
-/// Receipts are in every mark. More are needed only by a source with this many GTID domains or writers.
+/// The maximum number of receipts, which are stored in every mark. Only a source with more GTID domains or
+/// writers would need more.
 const KEPT: usize = 8;
 
 /// Identifies one transaction of one history.
@@ -111,7 +112,7 @@ impl Receipts {
         self.0.last().map(|receipt| receipt.scn)
     }
 
-    /// Takes a transaction in. The order does not matter.
+    /// Adds the receipt of a transaction. The order of calls does not matter.
     pub fn note(&mut self, new: Receipt) {
         if self.0.iter().any(|old| old.replaces(&new)) {
             return;

@@ -1,7 +1,8 @@
-//! Sets of applied changes above the watermark, kept as runs of SCNs.
+//! The set of changes that a direction has applied. Shards commit out of order, so it consists of a watermark
+//! and of ranges of SCNs after it, which are called runs.
 //!
-//! A run says that everything *that the direction pulls* between its bounds is applied, so runs only
-//! grow over gaps that the caller knows to be empty: SCNs alone do not tell what lies between two.
+//! A run means that everything *that the direction pulls* between its bounds is applied. SCNs do not show
+//! what lies between two of them, so only the caller can extend a run across a gap that it knows to be empty.
 
 use super::ScnRange;
 use crate::scn::Scn;
@@ -32,8 +33,8 @@ pub struct AppliedSet {
 }
 
 impl AppliedSet {
-    /// The set of a recovery: the highest stored watermark and the runs of all shards, in any order
-    /// and overlapping as they may.
+    /// Builds the set during recovery, from the highest stored watermark and the runs of all shards. The runs
+    /// may overlap and be in any order.
     pub fn new(watermark: Scn, runs: impl IntoIterator<Item = ScnRange>) -> AppliedSet {
         let mut all: Vec<ScnRange> =
             runs.into_iter().filter(|run| run.last.transaction() > watermark).collect();
@@ -66,7 +67,7 @@ impl AppliedSet {
         self.watermark
     }
 
-    /// The greatest SCN in the set: where a recovery is past all that was applied.
+    /// The greatest SCN in the set. After it, a recovering direction meets nothing that is already applied.
     pub fn newest(&self) -> Scn {
         self.runs.last().map_or(self.watermark, |run| run.last)
     }

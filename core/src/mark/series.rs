@@ -15,7 +15,8 @@ pub fn is_change(header: &TransactionHeader) -> bool {
     }
 }
 
-/// GTIDs whose numbers rise: those that one server gives in one domain, or under one UUID and tag.
+/// Identifies a sequence of GTIDs with increasing numbers: those that one server assigns in one domain, or
+/// under one UUID and tag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct GtidSeries(pub u64);
 
@@ -24,14 +25,15 @@ impl GtidSeries {
         GtidSeries(u64::from(gtid.domain) << 32 | u64::from(gtid.server_id))
     }
 
-    /// The members of a group share a UUID, and each takes its numbers from a block of its own.
+    /// The server id is included because the members of a replication group share a UUID, and each takes its
+    /// numbers from its own block.
     pub fn of_mysql(source: &GtidSource, server_id: u32) -> GtidSeries {
         let of_server = xxh3_64_with_seed(&source.uuid.0, u64::from(server_id));
         GtidSeries(xxh3_64_with_seed(source.tag.as_str().as_bytes(), of_server))
     }
 }
 
-/// A transaction as it is known at any server, and the epoch of SCNs that it came in.
+/// The identity of a transaction on any server, and the epoch in which it was pulled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PulledGtid {
     pub epoch: u32,
@@ -43,7 +45,7 @@ pub struct PulledGtid {
 }
 
 impl PulledGtid {
-    /// None: it has no GTID.
+    /// Returns `None` if the transaction has no GTID.
     pub fn of(header: &TransactionHeader) -> Option<PulledGtid> {
         let (series, number) = match header.gtid.as_ref()? {
             Gtid::MariaDb(gtid) => (GtidSeries::of_mariadb(gtid), gtid.sequence),

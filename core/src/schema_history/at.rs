@@ -1,7 +1,8 @@
-//! What a table looked like at an SCN: a pure reading of the schema history.
+//! Finds the definition that a table had at an SCN, from the catalog alone.
 //!
-//! The history learns a shape from the first row that comes in it, and every statement that is not a change of
-//! rows when it is read. So between an `ALTER` and the next row the shape is that of the row to come.
+//! The catalog records a DDL statement when it is read, but records the resulting definition only with the
+//! first row change after it. Between an `ALTER` and the next row change, the definition is therefore taken
+//! from that later row change.
 
 use std::borrow::Borrow;
 use std::collections::BTreeSet;
@@ -15,14 +16,14 @@ use crate::tables::{TableFilter, TableName};
 use crate::transaction::DdlKind;
 use crate::transaction::names_chosen_table;
 
-/// A table as it was.
+/// A table's definition at some SCN.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TableAt<'a> {
     pub table: &'a TableVersion,
-    /// Of the first change of rows that had this shape: it may be later than what was asked for.
+    /// The SCN of the first row change with this definition. It may be later than the requested SCN.
     pub seen: Scn,
-    /// Statements up to then that name the table, and whose outcome no change of rows has shown: the table may look
-    /// otherwise, or be gone. The oldest first.
+    /// Statements on the table up to the requested SCN whose result no row change has shown, oldest first. If
+    /// there are any, the table may have been different, or dropped.
     pub since: Vec<(Scn, &'a str)>,
 }
 
@@ -42,8 +43,8 @@ impl Altering<'_> {
     }
 }
 
-/// All tables as they were once everything up to `at` (inclusive) was committed, by name. Those are left out that
-/// had no change of rows up to then and were made by a statement later.
+/// All tables as they were once everything up to `at` (inclusive) was committed, sorted by name. A table is
+/// omitted if it had no row change by then and a later statement created it.
 pub fn tables_at<E: Borrow<CatalogEntry>>(catalog: &[E], at: Scn) -> Vec<TableAt<'_>> {
     let entries = || catalog.iter().map(Borrow::borrow);
     let altering: Vec<Altering<'_>> = entries().filter_map(altering).collect();
@@ -51,8 +52,8 @@ pub fn tables_at<E: Borrow<CatalogEntry>>(catalog: &[E], at: Scn) -> Vec<TableAt
     names.into_iter().filter_map(|name| table_at(&entries, &altering, name, at)).collect()
 }
 
-/// The version of the table that the history has of before `at` (inclusive); None: it has none, or a statement since may
-/// have altered it.
+/// The table's newest version up to `at` (inclusive). Returns `None` if there is none, or if a statement
+/// after that version may have altered the table.
 pub fn standing<'a, E: Borrow<CatalogEntry>>(
     catalog: &'a [E],
     name: &TableName,
@@ -67,8 +68,8 @@ pub fn standing<'a, E: Borrow<CatalogEntry>>(
     (!is_altered).then_some(newest)
 }
 
-/// The newest statement behind `since` that may have altered one of these tables: an image of a row from before it may
-/// not say what the row is now. One that makes a table is none.
+/// The newest statement after `since` that may have altered one of these tables. Row images from before it
+/// may no longer match the rows. A statement that only creates something does not count.
 pub fn altered_since<'a, E: Borrow<CatalogEntry>>(
     catalog: &'a [E],
     since: Scn,
@@ -123,7 +124,7 @@ fn version(entry: &CatalogEntry) -> Option<(Scn, &TableVersion)> {
 fn altering(entry: &CatalogEntry) -> Option<Altering<'_>> {
     let CatalogItem::Ddl { schema, statement } = &entry.what else { return None };
     match classify(schema, statement) {
-        // Defaults of a schema are for tables to come.
+        // The defaults of a schema affect only future tables.
         Statement::Ddl(ddl) if ddl.kind == DdlKind::Other && ddl.tables.iter().any(TableName::is_schema) => {
             None
         }

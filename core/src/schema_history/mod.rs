@@ -1,4 +1,5 @@
-//! What tables and their columns were at an SCN, read from the statements and shapes that were captured.
+//! Queries on an instance's catalog, which is its schema history: how a table was defined at an SCN, whether
+//! it existed, and which types its columns had.
 
 pub mod at;
 pub mod seen;

@@ -1,11 +1,13 @@
-//! Types of columns that only the schema history tells.
+//! Fills in column types that only the catalog's DDL statements reveal, before a table version is sent to a
+//! target. The binlog shows MariaDB's UUID, INET4 and INET6 as BINARY, and the table may have been altered
+//! before the server could be asked.
 
 use std::borrow::Borrow;
 
 use crate::catalog::{CatalogEntry, CatalogItem, Column};
 use crate::ddl::binary_types::BinaryTypes;
 
-/// The entry as a target is to get it.
+/// The entry in the form that a target receives.
 pub fn entry_for_target<E: Borrow<CatalogEntry>>(catalog: &[E], entry: &CatalogEntry) -> CatalogEntry {
     let mut entry = entry.clone();
     if let CatalogItem::Table(table) = &mut entry.what

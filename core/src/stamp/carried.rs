@@ -1,5 +1,8 @@
-//! Which of the events that marks carry count: see [`Mark::carried`](crate::mark::Mark::carried) and
-//! [`Eviction::events`](crate::mark::Eviction::events).
+//! Selects which of the row events that are embedded in marks become rows of the frame.
+//!
+//! An applied change can leave no row event in the binlog, for example if the row was already equal. The mark
+//! then carries the event, so that the change still reaches further sites. See
+//! [`Mark::carried`](crate::mark::Mark::carried) and [`Eviction::events`](crate::mark::Eviction::events).
 
 use std::collections::HashMap;
 
@@ -11,8 +14,8 @@ use crate::transaction::note::RowNote;
 use crate::transaction::{RowKind, RowStamp};
 use crate::version::Version;
 
-/// Stands in the raw bytes of a frame before the events that were carried: those rows did not change at the instance. Earlier
-/// releases go by the spans alone, and read such frames too.
+/// The event that separates the server's own events in a frame from the carried ones, whose rows did not
+/// change at the instance. Earlier releases find rows by their spans, so they can read such frames too.
 pub(crate) fn divider() -> [u8; HEADER_BYTES] {
     let (kind, event_size) = (EventType::IgnorableLog, HEADER_BYTES as u32);
     EventHeader { timestamp: 0, kind, server_id: 0, event_size, log_pos: 0, flags: 0 }.to_bytes()
@@ -39,7 +42,8 @@ pub struct CarriedChange<'a> {
 }
 
 impl CarriedChange<'_> {
-    /// Whether its event may say this: an evicted row is deleted, any other is deleted or written.
+    /// Whether the carried event may be of this kind. An eviction must be a delete, and any other change a
+    /// delete or an insert.
     pub fn may_be(&self, kind: RowKind) -> bool {
         match kind {
             RowKind::Delete => true,
@@ -49,9 +53,9 @@ impl CarriedChange<'_> {
     }
 }
 
-/// The changes whose events the marks of a chunk carry, in order, but for those that say nothing any more:
-/// one that a later change made void, which the marks name with a greater version; and one that is no
-/// eviction of its mark's own and left a row event after all, or another change of its key did behind it.
+/// The changes that the marks of a chunk carry, in order, without the obsolete ones. A change is obsolete if
+/// the marks name its key with a greater version. Unless it is one of the mark's evictions, it is also
+/// obsolete if it or a later change of its key did leave a row event.
 pub fn standing<'a>(marks: &'a [PlacedMark], rows: &[RowStamp]) -> Vec<CarriedChange<'a>> {
     let all = carried(marks);
     if all.is_empty() {
@@ -85,7 +89,7 @@ pub fn standing<'a>(marks: &'a [PlacedMark], rows: &[RowStamp]) -> Vec<CarriedCh
         .collect()
 }
 
-/// The [`standing`] changes with their notes, and then the marks' requests, which nothing makes void.
+/// The [`standing`] changes with their notes, followed by the marks' requests, which never become obsolete.
 pub(super) fn with_notes<'a>(
     marks: &'a [PlacedMark],
     rows: &[RowStamp],
@@ -101,8 +105,9 @@ pub(super) fn with_notes<'a>(
     standing.chain(requests.map(|one| (one, Some(RowNote::Request)))).collect()
 }
 
-/// What the marks carry; and, where a mark says so only in case, how many rows came before the mark that
-/// names those it may have left. That one may be in the chunk before: then all rows came behind it.
+/// All changes that the marks carry. A change that is carried only in case it left no event is paired with
+/// the number of rows before the mark that named it. That mark may be in the previous chunk, in which case
+/// the number is 0.
 fn carried(marks: &[PlacedMark]) -> Vec<(Option<usize>, CarriedChange<'_>)> {
     let (mut all, mut named_at) = (Vec::new(), 0);
     for PlacedMark { rows_before, mark } in marks {

@@ -1,4 +1,5 @@
-//! Which columns a change wrote, as its images tell it.
+//! Finds the columns that a row change wrote, by comparing its before and after images. The merge rule needs
+//! a version for each of them.
 
 use std::sync::Arc;
 
@@ -8,7 +9,7 @@ use crate::key_hash::KeyHash;
 use crate::ledger::columns;
 use crate::transaction::{RowKind, RowStamp};
 
-/// Those tables of a transaction whose rows this instance merges, each with its index.
+/// The tables of a transaction for which this instance uses the merge rule, each with its index.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct MergedTables(pub(super) Vec<(u16, Arc<TableVersion>)>);
 
@@ -17,7 +18,8 @@ impl MergedTables {
         self.0.is_empty()
     }
 
-    /// Tells the [keys](columns) that get the version of a row of the transaction, whose images are in `raw`.
+    /// Calls `tell` with each [column key](columns) that gets the row's version. The row's images are in
+    /// `raw`.
     pub(super) fn written(&self, row: &RowStamp, raw: &[u8], mut tell: impl FnMut(KeyHash)) {
         let Some((_, table)) = self.0.iter().find(|(index, _)| *index == row.table) else { return };
         let (before, after) = (&raw[row.before.range()], &raw[row.after.range()]);
@@ -33,7 +35,8 @@ impl MergedTables {
     }
 }
 
-/// Tells the [keys](columns) that get the version of a change of one row. None: there is no row.
+/// Calls `tell` with each [column key](columns) that gets the version of this change. An image is `None` if
+/// the row does not exist.
 pub fn written(
     table: &TableVersion,
     row: KeyHash,
@@ -46,7 +49,7 @@ pub fn written(
         (None, _) => return tell(columns::inserted(row)),
         (Some(before), Some(after)) => (before, after),
     };
-    // Images were walked through when they were found.
+    // The scan has already validated the images.
     let values = |image| Places::new(&table.columns, image).map_while(Result::ok);
     for (column, (old, new)) in table.columns.iter().zip(values(before).zip(values(after))) {
         if !column.generated && old.map(|at| &before[at]) != new.map(|at| &after[at]) {

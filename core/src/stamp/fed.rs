@@ -1,5 +1,5 @@
-//! Rows that are captured [for feeds alone](crate::transaction::RowStamp::is_for_feeds_only). An entry in the ledger would
-//! cost each of their keys 33 to 42 bytes, and decide nothing.
+//! Handles rows that are captured [only for feeds](crate::transaction::RowStamp::is_for_feeds_only). They get
+//! no key and no version, because a ledger entry would cost 33 to 42 bytes and would never decide a conflict.
 
 use hashbrown::HashMap;
 use smallvec::SmallVec;
@@ -16,11 +16,11 @@ pub type FedIndexes = SmallVec<[u16; 4]>;
 
 #[derive(Debug, Default)]
 pub(super) struct FedScan {
-    /// None: the instance has no feeds.
+    /// `None` if the instance has no feeds.
     origin: Option<InstanceId>,
     fed: Vec<TableFilter>,
     replicated: Vec<TableFilter>,
-    /// Whether a table is among the ones, and among the others.
+    /// Caches for each table whether it is in `fed`, and whether it is in `replicated`.
     known: HashMap<CatalogId, [bool; 2]>,
 }
 
@@ -29,7 +29,7 @@ impl FedScan {
         FedScan { origin: (!fed.is_empty()).then_some(origin), fed, replicated, known: HashMap::new() }
     }
 
-    /// Says which tables feeds have, and takes the keys from the rows of those that no channel has.
+    /// Returns the tables that feeds read, and clears the keys of rows whose table is in no channel.
     pub fn take(&mut self, rows: &mut Rows) -> FedIndexes {
         let Some(origin) = self.origin else { return FedIndexes::new() };
         let (mut fed, mut alone) = (FedIndexes::new(), FedIndexes::new());
@@ -47,7 +47,7 @@ impl FedScan {
     }
 }
 
-/// Takes out the rows that a copy brought, once they are stamped; those of `fed` tables stay for the feeds.
+/// Removes the rows that a copy wrote, after stamping. Rows of the `fed` tables stay for the feeds.
 pub fn drop_copied(rows: &mut Rows, local: Version, fed: &[u16]) {
     let is_copied =
         |row: &RowStamp| row.version.is_copied() && row.version != local && !row.is_for_feeds_only();

@@ -1,26 +1,31 @@
-//! Stamps: the versions and bases that the replicator gives to the rows of each transaction, once.
+//! Stamping: gives each captured row change its version and its *base*, which is the version that it
+//! overwrote.
 //!
-//! A transaction is first scanned (tables, keys, images, marks: no versions yet), then
-//! stamped against the ledger, which takes the new versions in. Everything follows from the binlog
-//! before it and from the answers that the instance keeps ([`ClockQuestion`]), so every reader gives the same stamps.
+//! A transaction is first scanned for its tables, keys, row images and marks. It is then stamped against the
+//! ledger, which records the new versions. The result depends only on the preceding binlog and on the clock
+//! readings that the instance stores ([`ClockQuestion`]), so every reader produces the same stamps.
 //!
-//! - A row whose key the mark at the head of the transaction names is foreign and keeps the version
-//!   named there.
-//! - A row that a mark carries with a version of this instance is restated by a repair. It is its own base: what it
-//!   replaces was seen, and is no conflict that a rule might decide the other way.
-//! - A row to which a mark gives a [note](crate::transaction::note) has it in the frame too. It keeps its true base.
-//! - A row that a mark names as [copied](Version::copied) is no change, and is [taken out](drop_copied).
-//! - A row that a mark names with a version of this instance was [merged](crate::sink::merge) or [answered](crate::sink::answers)
-//!   here. Its key stands among the silent ones too, by which it is told from a local change.
-//! - All other rows are local changes: one version for all of them, whose time is the commit time (on MariaDB, the last write's),
-//!   raised above every version that the ledger knows of any of their keys. Where the instance merges their table, the
-//!   [`columns`] that they wrote get it as well; those of foreign rows are named by the marks.
-//! - A row of this instance whose base is an answer has a silent key that says what that stands for: a reader may not have the answer.
-//! - A local change that a rule or an operator has made of the row that lost a conflict is [noted](note_verdicts) as such.
+//! - A row whose key is named by the transaction's mark came from another instance, and keeps the version in
+//!   the mark.
+//! - A row that a mark carries with a version of this instance was restated by a repair. It is its own base,
+//!   because the repair has seen what it replaces, and no conflict rule may decide otherwise.
+//! - A row to which a mark gives a [note](crate::transaction::note) has it in the frame too. It keeps its
+//!   true base.
+//! - A row that a mark names as [copied](Version::copied) is not a change, and is [removed](drop_copied).
+//! - A row that a mark names with a version of this instance is the result of a [merge](crate::sink::merge)
+//!   or a [compensating write](crate::sink::answers). Its key is also listed among the silent keys, which
+//!   distinguishes it from a local change.
+//! - All other rows are local changes, and share one version. Its time is the commit time (on MariaDB, the
+//!   time of the last write), raised above every version that the ledger has for their keys. If the table
+//!   uses the merge rule, the [`columns`] that they wrote get this version too. For rows from other
+//!   instances, the marks name the columns.
+//! - A row of this instance whose base is a compensating write gets a silent key for the change that this
+//!   write represents, because a reader may not have received the write.
+//! - A local change with which a rule or an operator restored the loser of a conflict is
+//!   [noted](note_verdicts) as a verdict.
 //!
-//! Whoever stamps also tells the ledger of heartbeats that come by, and that it has reached the
-//! transaction's SCN, also where the transaction holds no rows: [`Ledger::note_heartbeat`],
-//! [`Ledger::advance`].
+//! The caller must also report heartbeats with [`Ledger::note_heartbeat`], and the SCN of every transaction
+//! with [`Ledger::advance`], even if the transaction has no rows.
 
 pub mod carried;
 pub mod columns;
@@ -66,9 +71,9 @@ use crate::transaction::note::NoteStamp;
 use crate::transaction::{Body, RowKind, RowStamp, Rows, SilentKey, Transaction};
 use crate::version::Version;
 
-/// Stamps a whole transaction at once and records its versions in the ledger; says what time its
-/// local rows got. `marks` are those found in it; evicted rows that the transaction itself holds no
-/// event of are appended by the scan, as rows.
+/// Stamps a whole transaction, records its versions in the ledger, and returns the time that its local rows
+/// got. `marks` are the transaction's marks. The scan has already appended the evicted rows that have no
+/// event of their own.
 pub fn stamp(
     rows: &mut Rows,
     marks: &[PlacedMark],
@@ -84,10 +89,11 @@ pub fn stamp(
     time
 }
 
-/// The second pass, of one chunk of a large transaction: gives its rows their versions and bases,
-/// foreign ones as named, local ones `local`, and records them. The first pass asks [`max_known`] of
-/// every chunk and takes the greatest for [`stamp_time`]. Each pass brings a naming of its own, which
-/// goes along from chunk to chunk; after the last chunk comes [`finish`].
+/// The second pass over one chunk of a large transaction. It gives the rows their versions and bases, and
+/// records them. Rows that a mark names get the named version, and all others get `local`.
+///
+/// The first pass calls [`max_known`] for every chunk, and passes the greatest result to [`stamp_time`]. Each
+/// pass uses its own [`Naming`] for all chunks. [`finish`] must be called after the last chunk.
 pub fn stamp_rows(
     rows: &mut Rows,
     marks: &[PlacedMark],
@@ -99,8 +105,8 @@ pub fn stamp_rows(
     drop_copied(rows, local, &[]);
 }
 
-/// The same at an instance that merges some tables; with the events that the rows' images are in. Copied rows
-/// are still to be [dropped](drop_copied).
+/// Like [`stamp_rows`], for an instance that merges some tables. `raw` has the events with the row images.
+/// The caller must still [drop](drop_copied) the copied rows.
 pub fn stamp_merging(
     rows: &mut Rows,
     marks: &[PlacedMark],
@@ -148,8 +154,7 @@ fn is_copied(row: &RowStamp, local: Version) -> bool {
     row.version.is_copied() && row.version != local
 }
 
-/// Ends a transaction behind its last rows: records the keys that its last marks name and that left no
-/// row event.
+/// Ends a transaction. It records the keys that the last marks named and that left no row event.
 pub fn finish(rows: &mut Rows, naming: &mut Naming, ledger: &mut Ledger) {
     note_silent(naming.close(), &mut rows.silent, naming, ledger);
 }
@@ -187,7 +192,7 @@ fn note_silent(
     silent.extend(keys);
 }
 
-/// Says whether it is a local change.
+/// Stamps one row, and returns whether it is a local change.
 fn stamp_row(
     row: &mut RowStamp,
     is_restated: bool,
@@ -223,7 +228,7 @@ fn stamp_row(
     }
     if let Some(old_key) = row.old_key() {
         match named_old {
-            // Its own version: whoever reads the stamps back must find it.
+            // The old key has a version of its own, which must be found when the stamps are replayed.
             Some(version) => note_silent(vec![SilentKey { key: old_key, version }], silent, naming, ledger),
             None => drop(naming.record(old_key, row.version, ledger)),
         }
@@ -249,13 +254,13 @@ fn note_answers_below(
     }
 }
 
-/// The keys of a row, without the stand-in of rows that have none.
+/// The keys of a row, without the placeholder for rows that have no primary key.
 fn real_keys(row: &RowStamp) -> impl Iterator<Item = KeyHash> {
     row.keys().filter(|key| *key != KeyHash::NONE)
 }
 
-/// Records rows that were stamped before: what a start reads back from the event buffer. Gives the
-/// ledger the same entries that stamping gave it.
+/// Replays rows that are already stamped, such as those read from the event buffer at startup. The ledger
+/// gets the same entries as it did when they were stamped.
 pub fn record_stamped(rows: &Rows, ledger: &mut Ledger) {
     for silent in &rows.silent {
         ledger.record(silent.key, silent.version);
@@ -275,7 +280,8 @@ pub fn record_stamped(rows: &Rows, ledger: &mut Ledger) {
 pub fn raised_time(transaction: &Transaction, origin: InstanceId) -> Option<Micros> {
     let rows = transaction.rows()?;
     let is_silent = rows.also_silent();
-    // An eviction comes back to where the row is from; what is restated or merged has its version from a mark.
+    // An evicted row has the version of its origin, and a restated or merged row has its version from a mark.
+    // None of them is a local change.
     let is_local = |row: &&RowStamp| {
         let is_own = row.version.origin == origin && !row.version.removed && !row.is_for_feeds_only();
         is_own && row.base != Some(row.version) && !is_silent(row) && rows.note(row).is_none()
@@ -284,7 +290,7 @@ pub fn raised_time(transaction: &Transaction, origin: InstanceId) -> Option<Micr
     Some(local.version.time).filter(|time| *time != transaction.header.commit_time)
 }
 
-/// Takes a captured transaction, or a part of one, into a ledger that is behind it, as its capture did.
+/// Replays a captured transaction, or a part of one, into a ledger that does not have it yet.
 pub fn record_captured(transaction: &Transaction, ledger: &mut Ledger) {
     match &transaction.header.body {
         Body::Rows(rows) => record_stamped(rows, ledger),

@@ -1,4 +1,5 @@
-//! What the marks of one transaction say about its rows.
+//! Tracks which versions the marks of one transaction assign to its rows. A mark *names* a row by listing its
+//! key with a version. Rows that no mark names are local changes.
 
 use std::collections::{HashMap, HashSet};
 
@@ -10,7 +11,7 @@ use crate::transaction::SilentKey;
 use crate::transaction::note::RowNote;
 use crate::version::Version;
 
-/// A mark, and where in the transaction it came by.
+/// A mark and its position in the transaction.
 #[derive(Debug, Clone, PartialEq)]
 pub struct PlacedMark {
     /// How many rows of the scanned events come before it.
@@ -18,39 +19,39 @@ pub struct PlacedMark {
     pub mark: Mark,
 }
 
-/// The versions of the foreign rows that come next, by key.
+/// The versions that the marks assign to the following rows, by key.
 ///
-/// Marks that follow each other without a row in between open a *window*: they name the rows up to the
-/// next mark, and nothing behind it. So a transaction of any size that was applied in parts, each with
-/// a mark of its own, is read with the memory of one part.
+/// Consecutive marks without a row between them open a *window*. They name the rows up to the next mark, and
+/// none after it. A transaction that was applied in parts, each with its own mark, therefore needs only the
+/// memory for one part.
 ///
-/// A key that one window names more than once (several changes of it were applied together) has the
-/// greatest of its versions for all its rows: they came in rising order and the last one stands.
+/// If several changes of a key were applied together, one window names it more than once. All its rows then
+/// get the greatest version, because the changes arrived in ascending order and the last one wins.
 #[derive(Debug, Clone, Default)]
 pub struct Naming {
     window: KeyMap<Name>,
-    /// Of the window, by key and version.
+    /// The notes of the current window, by key and version.
     notes: HashMap<(KeyHash, Version), RowNote>,
-    /// Rows of the window came by: the next mark opens another one.
+    /// Whether the window has had a row. If so, the next mark opens a new window.
     has_rows: bool,
-    /// The greatest time that the windows before named.
+    /// The greatest time that earlier windows named.
     closed: Option<Micros>,
-    /// What the transaction gave to keys and the ledger does not keep, as its horizon is further.
+    /// The transaction's versions that the ledger does not store, because they are older than its horizon.
     unkept: KeyMap<Version>,
-    /// Keys that have their version from a window without a row of theirs, with what they had before.
+    /// The keys that got a version from a window without having a row in it, each with its previous version.
     rowless: KeyMap<Option<Version>>,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Name {
     version: Version,
-    /// A row of the key came by.
+    /// Whether a row with this key has been seen.
     has_row: bool,
 }
 
 impl Naming {
-    /// Takes in a mark. Gives the keys of the window before, if that ends here, of which no row came by.
-    /// `carried`: keys whose rows the marks carry, and which therefore are none of these.
+    /// Adds a mark. If that ends a window, returns the keys that had no row in it. The keys in `carried`
+    /// count as having a row, because the marks carry their events.
     pub(super) fn mark(&mut self, mark: &Mark, carried: &HashSet<KeyHash>) -> Vec<SilentKey> {
         let silent = if self.has_rows { self.close() } else { Vec::new() };
         self.window.reserve(mark.named.iter().map(|named| named.keys.len()).sum());
@@ -70,8 +71,8 @@ impl Naming {
         known.version = version.max(known.version);
     }
 
-    /// Ends the window: the transaction does, or another begins. Gives the keys of which no row came by, in
-    /// their order: whoever reads the transaction again gets the same frame.
+    /// Ends the window, and returns the keys that had no row in it. They are sorted, so that rereading the
+    /// transaction gives the same frame.
     pub fn close(&mut self) -> Vec<SilentKey> {
         self.has_rows = false;
         self.notes.clear();
@@ -85,8 +86,8 @@ impl Naming {
         silent
     }
 
-    /// Notes that a row of the key came by, and says its version; None: the marks do not name it, the
-    /// change is local.
+    /// Notes that a row with this key was seen, and returns its named version. Returns `None` for a local
+    /// change.
     pub(super) fn row(&mut self, key: KeyHash) -> Option<Version> {
         self.has_rows = true;
         let name = self.window.get_mut(&key)?;
@@ -94,8 +95,9 @@ impl Naming {
         Some(name.version)
     }
 
-    /// [`Ledger::record`], also below the horizon. That rises by what was applied, which may not be captured yet; and a
-    /// further change of a row that lacks the first as its base is taken for a repeat of it.
+    /// Like [`Ledger::record`], but also remembers versions below the horizon. The horizon follows what was
+    /// applied, which may not be captured yet. If a second change of a row lacked the first as its base, it
+    /// would be mistaken for a repeat.
     pub(super) fn record(&mut self, key: KeyHash, version: Version, ledger: &mut Ledger) -> Option<Version> {
         let before = ledger.record(key, version).or_else(|| self.unkept.get(&key).copied());
         if version.time < ledger.horizon() && key != KeyHash::NONE {
@@ -104,7 +106,7 @@ impl Naming {
         before
     }
 
-    /// The same of a key that a window named without a row, where more of the transaction follows.
+    /// Records a key that a window named without a row, when more of the transaction follows.
     pub(super) fn record_rowless(&mut self, silent: SilentKey, ledger: &mut Ledger) {
         let before = self.record(silent.key, silent.version, ledger);
         if before < Some(silent.version) {
@@ -112,8 +114,9 @@ impl Naming {
         }
     }
 
-    /// The base of a row whose key has `newest` so far. A row is its own base only behind a change that its readers get too:
-    /// they would take it neither for a repeat nor for a conflict.
+    /// The base of a row whose key currently has the version `newest`. A row may be its own base only after a
+    /// change that its readers also receive, because they treat such a row as neither a repeat nor a
+    /// conflict.
     pub(super) fn base(
         &mut self,
         key: KeyHash,

@@ -1,4 +1,5 @@
-//! What Weft's own tables say when they come by in the binlog.
+//! Decodes the rows of `weft.mark` and `weft.heartbeat` when they appear in the binlog. These rows are not
+//! replicated, but stamping needs their contents.
 
 use crate::binlog::event::{EventHeader, EventType, HEADER_BYTES};
 use crate::binlog::format::Format;
@@ -20,7 +21,7 @@ const MARK_COLUMNS: [&str; 5] = ["channel", "source", "shard", "epoch", "body"];
 /// Columns of `weft.heartbeat`, in order.
 const HEARTBEAT_COLUMNS: [&str; 3] = ["instance", "written", "node"];
 
-/// One of Weft's own tables that says something to a reader of the binlog.
+/// The table `weft.mark` or `weft.heartbeat`.
 #[derive(Debug, Clone)]
 pub(super) struct OwnTable {
     kind: OwnKind,
@@ -33,21 +34,21 @@ enum OwnKind {
     Heartbeat,
 }
 
-/// What a row of such a table says.
+/// The contents of a row of such a table.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum OwnRow {
-    /// A mark came by; None: it was not filled in yet.
+    /// A mark. Its body is `None` if it has not been filled in yet.
     Mark(Passing, Option<Box<Mark>>),
     Heartbeat(Micros),
-    /// Nothing for us: the heartbeat of another instance.
+    /// The heartbeat of another instance, which is ignored.
     Nothing,
 }
 
 impl OwnTable {
-    /// The table, if the map is of one of them. The names of its columns are known, so nothing has to
-    /// be asked for even where the stream does not carry them.
+    /// Returns the table if the table map is for one of the two. Their column names are known, so the server
+    /// is never asked, even if the binlog lacks the names.
     pub(super) fn of(map: &TableMap<'_>) -> Result<Option<OwnTable>, ScanError> {
-        // Most tables are not ours: their names are not made for it.
+        // Most tables are not Weft's, so avoid allocating their names.
         if !map.is_in(WEFT_SCHEMA) {
             return Ok(None);
         }
@@ -62,7 +63,7 @@ impl OwnTable {
         Ok(Some(OwnTable { kind, version: map.to_table_version(Some(&shape))? }))
     }
 
-    /// What the rows of an event say, in order. Only what they are after the change counts.
+    /// Decodes the after images of an event, in order.
     pub(super) fn read(
         &self,
         rows: &RowsEvent<'_>,

@@ -1,4 +1,5 @@
-//! What a scan of a transaction finds beside rows, and why it ends.
+//! Two results of scanning a transaction: the identity of each mark that was found, and the errors that end a
+//! scan.
 
 use crate::binlog::rows::RowsError;
 use crate::binlog::table_map::TableMapError;
@@ -8,7 +9,7 @@ use crate::mark::Epoch;
 use crate::mark::codec::MarkError;
 use crate::tables::TableName;
 
-/// Whose mark came by.
+/// Identifies the direction and epoch of a mark that was found in the binlog.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Passing {
     pub channel: String,
@@ -24,9 +25,9 @@ pub enum ScanError {
     #[error("the definition of table {name} is not known yet")]
     UnknownTable {
         name: TableName,
-        /// The event that is to be described: one of the transaction's, or one that a mark carries.
+        /// The table map event, from the transaction itself or from one of its marks.
         table_map: Vec<u8>,
-        /// Of the server that described the table so.
+        /// The flavour of the server that wrote that event.
         flavour: Flavour,
     },
     #[error(transparent)]

@@ -1,16 +1,16 @@
-//! The present rows of a table `WITH SYSTEM VERSIONING`.
+//! Separates the current rows of a table `WITH SYSTEM VERSIONING` from its history rows.
 //!
-//! Such a table keeps what its rows were beside what they are, and distinguishes them by when they ended:
+//! Such a table stores both kinds, and distinguishes them by their end time:
 //!
 //! | statement | in the binlog |
 //! |---|---|
-//! | `INSERT` | a write of a row that has not ended |
-//! | `UPDATE` | an update of it, and a write of the row as it was until now |
-//! | `DELETE` | an update that ends it |
-//! | `DELETE HISTORY` | deletes of rows that have ended |
+//! | `INSERT` | a write of a current row |
+//! | `UPDATE` | an update of the current row, and a write of a history row |
+//! | `DELETE` | an update that ends the row |
+//! | `DELETE HISTORY` | deletes of history rows |
 //!
-//! What is replicated is what statements see: the present. Each server writes its own history from that, one way
-//! [with the source's times](crate::sink::versioned).
+//! Only changes of current rows are replicated. Each server writes its own history from them, and a one-way
+//! target does so [with the source's times](crate::sink::versioned).
 
 use std::ops::Range;
 
@@ -21,16 +21,16 @@ use crate::catalog::{Column, TableVersion};
 use crate::cursor::Malformed;
 use crate::time::Micros;
 
-/// The end of a row that has not ended, in seconds since 1970: the greatest that the server knows. MariaDB 11.5 raised
-/// it. Microseconds follow, all of them.
+/// The end time of a current row, in seconds since 1970. It is the greatest timestamp that the server
+/// supports, which MariaDB 11.5 raised. The microseconds are 999,999.
 const NEVER_S: [u32; 2] = [i32::MAX as u32, u32::MAX];
 const NEVER_US: u32 = 999_999;
 
-/// Tells the present rows of a table from the past ones.
+/// Distinguishes the current rows of a table from its history rows.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct PresentRows<'a> {
     columns: &'a [Column],
-    /// The column that says when a row ended; None: the table keeps no past.
+    /// The index of the `ROW END` column, or `None` if the table is not system-versioned.
     end: Option<usize>,
 }
 
@@ -39,7 +39,7 @@ impl<'a> PresentRows<'a> {
         PresentRows { columns: &table.columns, end: table.columns.iter().position(Column::is_row_end) }
     }
 
-    /// What is left of a change: nothing of one that is about the past alone.
+    /// Keeps only the images of current rows. Nothing is left of a change that affects only history.
     ///
     /// # Errors
     /// An image cannot be read.

@@ -1,7 +1,8 @@
-//! The first step of stamping: from canonical events to the rows of a transaction, without versions.
+//! The first step of stamping. It parses a transaction's events into a list of row changes with key hashes
+//! and image offsets, but without versions yet.
 //!
-//! Every later stage works on what is found here; nobody walks the events again. Rows of the
-//! server's and Weft's own tables are left out, but what the mark, the heartbeat and the conflict log say is kept.
+//! All later stages use this list, and none parses the events again. Rows of the server's and Weft's own
+//! tables are left out, but the contents of marks, heartbeats and the conflict log are collected.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -43,11 +44,11 @@ use crate::version::Version;
 /// What is known of a table map.
 #[derive(Debug, Clone)]
 pub enum Resolved {
-    /// The table's rows are wanted; its shape.
+    /// The table is captured, and has this version.
     Wanted(CatalogId, Arc<TableVersion>),
     /// The table's rows are left out.
     LeftOut,
-    /// Ask the server first.
+    /// The table's definition must first be read from the server.
     Unknown,
 }
 
@@ -60,39 +61,38 @@ pub struct Scanned {
     /// Versions and bases are not set yet, but for the versions of rows that a mark carries; `part` is
     /// not set at all.
     pub rows: Rows,
-    /// The events that the spans point into: those scanned, and behind them the events that marks carry
-    /// of rows that the transaction itself has no event of.
+    /// The events that the spans refer to: the scanned events, followed by those that marks carry.
     pub raw: Bytes,
     /// In order; a mark comes before the rows that it names.
     pub marks: Vec<PlacedMark>,
-    /// Whose marks they are, those among them that are not filled in yet.
+    /// The identities of all marks, including those whose body is still empty.
     pub passing: Vec<Passing>,
     /// The instance's own heartbeat, if it is in the transaction.
     pub heartbeat: Option<Micros>,
-    /// The conflicts that it closes as overturned.
+    /// The conflicts that the transaction closes as overturned.
     pub overturned: Vec<Overturn>,
     pub merged: MergedTables,
     /// The tables that feeds have, as indexes into `rows.tables`.
     pub fed: FedIndexes,
 }
 
-/// Scans the transactions of one instance. Keeps what it learnt of the tables.
+/// Scans the transactions of one instance, and caches what it computes for each table.
 #[derive(Debug)]
 pub struct Scanner {
     instance: String,
     keys: HashMap<CatalogId, TableKeys>,
-    /// The tables whose rows the instance merges; and what was found of each.
+    /// The tables that use the merge rule. The next field caches the result for each table.
     merges: Vec<TableFilter>,
     is_merged: HashMap<CatalogId, bool>,
     fed: FedScan,
-    /// Of one transaction each; kept for their memory.
+    /// This field and the next are cleared for each transaction, and kept only to reuse their memory.
     maps: HashMap<u64, Mapped>,
     table_of: HashMap<CatalogId, u16>,
 }
 
 impl Scanner {
-    /// `instance`: full name of the instance that is captured (`site.instance`), to know its
-    /// heartbeats by.
+    /// `instance` is the full name of the captured instance (`site.instance`), by which its heartbeats are
+    /// recognized.
     pub fn new(instance: &str) -> Scanner {
         let (keys, maps, table_of) = (HashMap::new(), HashMap::new(), HashMap::new());
         let (merges, is_merged) = (Vec::new(), HashMap::new());
@@ -107,13 +107,13 @@ impl Scanner {
         }
     }
 
-    /// Of an instance that merges the rows of these tables.
+    /// Sets the tables that use the merge rule.
     #[must_use]
     pub fn merging(self, merges: Vec<TableFilter>) -> Scanner {
         Scanner { merges, ..self }
     }
 
-    /// Of an instance whose feeds have the tables `fed`, and whose channels those that are `replicated`.
+    /// Sets the tables of feeds (`fed`) and those of channels (`replicated`).
     #[must_use]
     pub fn feeding(self, fed: Vec<TableFilter>, replicated: Vec<TableFilter>) -> Scanner {
         Scanner { fed: FedScan::new(InstanceId::of(&self.instance), fed, replicated), ..self }
@@ -180,7 +180,7 @@ enum Mapped {
     },
     Own(Box<OwnTable>),
     Conflicts(ConflictLog),
-    /// Of the server, or of Weft but silent, or not wanted.
+    /// A table whose rows are skipped: a system table, another table of Weft, or one that is not captured.
     PassedOver,
 }
 
@@ -191,7 +191,7 @@ struct EventRows<'a> {
     /// Index into `rows.tables`.
     table: u16,
     event: &'a [u8],
-    /// Where the event stands in the raw bytes.
+    /// The offset of the event in the raw bytes.
     at: usize,
 }
 
@@ -214,7 +214,7 @@ struct Scan<'a, 'r> {
 }
 
 impl Scan<'_, '_> {
-    /// Walks over events that will stand at `offset` of the raw bytes.
+    /// Scans events that will be at `offset` in the raw bytes.
     fn events(&mut self, events: &[u8], offset: usize, format: &Format) -> Result<(), ScanError> {
         let mut at = 0;
         while at < events.len() {
@@ -330,7 +330,7 @@ impl Scan<'_, '_> {
         Ok(())
     }
 
-    /// `values` is kept for its memory.
+    /// `values` is a scratch buffer that is reused.
     fn row<'a>(
         &mut self,
         of: &EventRows<'a>,
@@ -374,8 +374,8 @@ impl Scan<'_, '_> {
         Ok(())
     }
 
-    /// Changes that have no event in the transaction, as they found the row evicted, deleted or changed
-    /// already: the mark carries one, and it goes behind the others, so that the change reaches every site.
+    /// Appends the changes that marks carry. They left no event, because the row was already evicted, deleted
+    /// or equal, but they must still reach every site.
     fn append_carried(&mut self, events: &Bytes) -> Result<Bytes, ScanError> {
         let marks = std::mem::take(&mut self.marks);
         let mut raw: Option<BytesMut> = None;
@@ -385,7 +385,7 @@ impl Scan<'_, '_> {
             self.carried(&carried, raw.len())?;
             if let Some((note, row)) = note.zip(self.rows.rows.last_mut()) {
                 self.rows.notes.push(NoteStamp { row: row.row, note });
-                // No ledger is to learn of a request.
+                // A request must not enter any ledger.
                 if note == RowNote::Request {
                     row.key = KeyHash::NONE;
                 }
@@ -418,10 +418,10 @@ impl Scan<'_, '_> {
     }
 }
 
-/// Stands in a row stamp until it is stamped.
+/// The placeholder version of a row that is not stamped yet.
 pub const UNSTAMPED: Version = Version::new(Micros::ZERO, InstanceId(0));
 
-/// Columns up to the last one of a key, of most tables: their values need no memory of their own.
+/// In most tables, all key columns are among this many leading columns, so their values need no allocation.
 const KEY_COLUMNS: usize = 8;
 /// The values of a row up to its last key column.
 type KeyValues<'a> = SmallVec<[Value<'a>; KEY_COLUMNS]>;
@@ -442,7 +442,7 @@ impl Hashes {
         values: &mut KeyValues<'a>,
     ) -> Result<Hashes, ScanError> {
         values.clear();
-        // Those behind the last key column are not decoded.
+        // The columns after the last key column are not decoded.
         for value in Values::new(&version.columns, image).take(keys.columns_needed()) {
             values.push(value?);
         }
@@ -469,8 +469,8 @@ pub(crate) fn push_unique(
     }
 }
 
-/// The parents that a change begins or ceases to refer to, as stamps. A child that keeps its parent may
-/// pass the parent's changes: it can neither have come before it nor outlive it.
+/// Adds a stamp for each parent that a change starts or stops referring to. A child that keeps its parent may
+/// be reordered with the parent's changes, because it can neither precede nor outlive the parent.
 fn push_parents(
     out: &mut ThinVec<ParentStamp>,
     row: u32,

@@ -1,3 +1,5 @@
+//! Tests of scanning hand-made events for rows, keys, marks and heartbeats.
+
 use proptest::prelude::*;
 
 use super::*;

@@ -1,4 +1,4 @@
-//! What a DDL statement does to the ledger.
+//! Updates the ledger for a DDL statement that may change the key hashes of rows, such as a table rename.
 
 use super::stamp_time;
 use crate::ddl::statement::SchemaChange;
@@ -12,7 +12,8 @@ pub fn note_statement(ddl: &Ddl, scn: Scn, commit_time: Micros, ledger: &mut Led
     if !may_rekey(ddl) {
         return;
     }
-    // Neither a session's own time nor another site's wrong clock may carry all later versions away.
+    // Limit the floor, so that neither `SET timestamp` nor another site's wrong clock pushes all later
+    // versions into the future.
     let heartbeat = ledger.heartbeat().unwrap_or(commit_time);
     let earliest = stamp_time(commit_time.min(heartbeat), None, None, ledger).time;
     ledger.note_rekeying(scn, (earliest, commit_time.max(heartbeat).plus(JUMP_MAX_US)));

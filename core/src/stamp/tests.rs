@@ -1,3 +1,6 @@
+//! Tests of the versions and bases that stamping gives to rows, also under wrong clocks and in large
+//! transactions.
+
 use proptest::prelude::*;
 
 use super::*;

@@ -1,4 +1,5 @@
-//! The one time of a transaction's local rows.
+//! Chooses the version time that all local rows of a transaction share. It is normally the commit time. It is
+//! adjusted if a clock seems wrong, and so that the versions of a key only increase.
 
 use std::collections::HashSet;
 
@@ -13,37 +14,41 @@ use crate::transaction::Rows;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StampTime {
     pub time: Micros,
-    /// It is not the time that the binlog gave: the ledger had a hand in it.
+    /// Whether the time was adjusted, and differs from the one in the binlog.
     pub bumped: bool,
-    /// By how many microseconds the commit time was ahead of what is allowed; 0: it was not.
+    /// By how many microseconds the commit time exceeded the latest allowed time, or 0 if it did not.
     pub jump_us: u64,
 }
 
-/// How far the clock of a node may be from its server's before its heartbeats count by the server's. With as much
-/// again between a heartbeat and the next commit, that commit's time is still within [`JUMP_MAX_US`].
+/// If a node's clock differs from its server's by more than this, the server's clock is used for heartbeats.
+/// Even with the same delay again before the next commit, that commit is within [`JUMP_MAX_US`] of the
+/// heartbeat.
 const APART_MAX_US: u64 = JUMP_MAX_US / 2;
 
-/// The time that a heartbeat proves: what the node's clock said when it wrote it, or what the server's said at its
-/// commit, if the two are far apart. A node's clock is not to decide who wrote last: one that is ahead would carry
-/// away the versions of all that is written at its site, and long after it was set right, as the ledger's heartbeat
-/// never falls; by one that is behind, all that is written would be taken for a jump ahead, and made older.
+/// The time of a heartbeat: the node's clock when it wrote the row, or the server's commit time if the two
+/// are far apart.
+///
+/// A node's clock must not decide which write is the last. If it were ahead, it would push all versions of
+/// its site into the future, even long after it was corrected. If it were behind, every write would look like
+/// a jump forward, and would be made older.
 pub fn heartbeat_time(written: Micros, commit_time: Micros) -> Micros {
     let apart_us = written.since(commit_time).max(commit_time.since(written));
     if apart_us > APART_MAX_US { commit_time } else { written }
 }
 
-/// A commit time is far ahead of the last heartbeat. Either no node wrote one for long, or a session set its own time:
-/// only the server's clock tells which. Every reader of the binlog must get the same answer, so the instance keeps the
-/// first that was given.
+/// A request for the server's clock, made when a commit time is far ahead of the last heartbeat. Either no
+/// node wrote heartbeats for a long time, or a session set its own timestamp, and only the clock shows which.
+/// Every reader of the binlog must get the same reply, so the instance stores the first one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClockQuestion {
     pub heartbeat: Micros,
-    /// The commit time, rounded down: one answer serves minutes of commits, and cuts none of them that is honest.
+    /// The commit time, rounded down. One reply thus serves several minutes of commits, without capping any
+    /// genuine commit time.
     pub commits_from: Micros,
 }
 
 impl ClockQuestion {
-    /// None: the heartbeats vouch for this commit time, or there never was one.
+    /// Returns `None` if the commit time is close to the last heartbeat, or if there has been no heartbeat.
     #[inline]
     pub fn of(commit_time: Micros, ledger: &Ledger) -> Option<ClockQuestion> {
         let heartbeat = ledger.heartbeat().filter(|heartbeat| commit_time.since(*heartbeat) > JUMP_MAX_US)?;
@@ -78,7 +83,7 @@ pub fn max_known(
             let known = real_keys(row).filter_map(|key| ledger.newest(&key)).map(|version| version.time);
             greatest = greatest.max(known.max()).max(naming.closed()).max(floor);
         }
-        // A row that a mark carries stands behind the others, whatever the window.
+        // Rows that marks carry are appended after all others, so they belong to no window.
         if row.version == UNSTAMPED {
             naming.row(row.key);
         }
@@ -87,16 +92,18 @@ pub fn max_known(
     greatest
 }
 
-/// The time for the local rows of a transaction: its commit time, as
-/// [every server has it](crate::binlog::assembled::RawTransaction::write_time), but
-/// - at most [`JUMP_MAX_US`] after the last heartbeat, so that one session does not carry the versions of a site
-///   away; or after `clock`, the answer to its [`ClockQuestion`], if that shows that no node was up for minutes;
-/// - at most as long before the last heartbeat, or a conflict window where that is shorter: the commit came
-///   after that heartbeat, and a version from long ago would be refused by a site that has evicted entries as
-///   old as that. No horizon that heartbeats raise is above this, so that it does not show in the stamps how
-///   far this node's horizon is;
-/// - not below the horizon, as an entry that was lost may have been as new as that;
-/// - above `max_known`, always, so that the versions of a key only rise; and while there are answers, above those to it as well.
+/// The time for the local rows of a transaction. It is the commit time as [every server logs
+/// it](crate::binlog::assembled::RawTransaction::write_time), within these limits:
+/// - It is at most [`JUMP_MAX_US`] after the last heartbeat, so that one session cannot push a site's
+///   versions into the future. If `clock`, the reply to the [`ClockQuestion`], shows that no node ran for
+///   minutes, the limit counts from `clock` instead.
+/// - It is at most the same time before the last heartbeat, or one conflict window if that is shorter. The
+///   commit came after that heartbeat, and a site whose entries of that age have expired would reject a much
+///   older version. Heartbeats never raise the horizon above this limit, so the stamps do not depend on this
+///   node's horizon.
+/// - It is not below the horizon, because a lost entry may have been that recent.
+/// - It is always above `max_known`, so that the versions of a key only increase. While compensating writes
+///   are in use, it also leaves space for them.
 pub fn stamp_time(
     commit_time: Micros,
     clock: Option<Micros>,

@@ -1,7 +1,8 @@
-//! Takes captured transactions out of a ledger, so that they get the same stamps when they are read again.
+//! Rewinds a ledger to before some captured transactions, so that they get the same stamps when they are read
+//! again.
 //!
-//! A row's base says what its key had before. A key that got its versions without a row is forgotten instead: no stamp
-//! among these transactions hangs on it, and they bring it back.
+//! The base of a row is the version that its key had before. A key that got its versions without a row is
+//! simply forgotten. No stamp of these transactions depends on it, and reading them again restores it.
 
 use super::heartbeat_time;
 use super::statement::may_rekey;
@@ -13,30 +14,30 @@ use crate::time::Micros;
 use crate::transaction::{Body, Rows, Transaction};
 use crate::version::Version;
 
-/// What the last transactions of a history did to its ledger.
+/// Collects what the last transactions of a history did to the ledger.
 #[derive(Debug, Default)]
 pub struct Undo {
     keys: KeyMap<Touched>,
-    /// The last one before them, or else their first.
+    /// The last heartbeat before the undone transactions, or else the first among them.
     heartbeat_before: Option<Micros>,
     last_heartbeat: Option<Micros>,
 }
 
 #[derive(Debug, Clone, Copy)]
 enum Touched {
-    /// By a row, the first of which had this base.
+    /// A row changed the key, and the first such row had this base.
     ByRow(Option<Version>),
-    /// By none, up to this version.
+    /// The key got versions up to this one without a row.
     Silently(Version),
 }
 
 impl Undo {
-    /// A frame from before those that are undone.
+    /// Notes a frame that precedes the undone ones.
     pub fn stays(&mut self, transaction: &Transaction) {
         self.heartbeat_before = heartbeat_of(transaction).or(self.heartbeat_before);
     }
 
-    /// The next frame of those that are undone.
+    /// Notes the next frame to undo.
     pub fn goes(&mut self, transaction: &Transaction) {
         self.last_heartbeat = heartbeat_of(transaction).or(self.last_heartbeat);
         self.heartbeat_before = self.heartbeat_before.or(self.last_heartbeat);
@@ -65,13 +66,13 @@ impl Undo {
         }
     }
 
-    /// The ledger of the history up to `to`, from that of all of it.
+    /// Returns the ledger as it was at `to`, given the ledger of the whole history.
     pub fn ledger_at(&self, to: Scn, whole: &Ledger) -> Ledger {
         let before = |(key, touched): (&KeyHash, &Touched)| match *touched {
             Touched::ByRow(base) => (*key, base),
             Touched::Silently(version) => (*key, whole.newest(key).filter(|newest| *newest > version)),
         };
-        // Any other was not believed, and nor were those around it.
+        // If the ledger has another heartbeat, it ignored the last one here, and also those around it.
         let is_theirs = self.last_heartbeat.is_some() && self.last_heartbeat == whole.heartbeat();
         let heartbeat = if is_theirs { self.heartbeat_before } else { whole.heartbeat() };
         whole.set_back(to, heartbeat, &self.keys.iter().map(before).collect())

@@ -1,5 +1,7 @@
-//! Which local changes are [verdicts](crate::filter::referee): those whose transaction closes a conflict of their row as
-//! overturned. Their values cannot tell: an application may write the same ones, and a server prints them in its own way.
+//! Recognizes the local changes that are [verdicts](crate::filter::referee), which restore the row that lost
+//! a conflict. The transaction of a verdict also marks that conflict as overturned in `weft.conflict`. The
+//! row's values cannot be used for this, because an application may write the same ones, and each server
+//! formats them in its own way.
 
 use std::sync::Arc;
 
@@ -16,24 +18,24 @@ use crate::time::Micros;
 use crate::transaction::{Rows, SilentKey};
 use crate::version::Version;
 
-/// Places of columns in `weft.conflict`, which gets new ones at its end.
+/// The indexes of columns in `weft.conflict`. New columns are only added at its end.
 const KEY_HASH: usize = 7;
 const RULING: usize = 15;
 const STANDS_FOR_TIME: usize = 20;
 const STANDS_FOR_ORIGIN: usize = 21;
-/// The ruling of a conflict whose other row was written.
+/// The ruling of a conflict whose losing row was restored.
 pub(crate) const OVERTURNED: &str = "overturned";
 
-/// A conflict that a transaction closes so.
+/// A conflict that a transaction closes as overturned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Overturn {
     pub row: KeyHash,
-    /// The change whose row is written again; None: the record does not say.
+    /// The change whose row is restored, if the conflict record names it.
     pub stands_for: Option<Version>,
 }
 
-/// `weft.conflict` in the binlog. What cannot be read of it is passed over: people may write to it and alter it, and that is no
-/// reason to stop.
+/// Decodes rows of `weft.conflict` in the binlog. Unreadable rows are skipped, because users may edit or
+/// alter the table, and that must not stop capture.
 #[derive(Debug, Clone)]
 pub(super) struct ConflictLog(Arc<[Column]>);
 
@@ -68,11 +70,12 @@ impl ConflictLog {
     }
 }
 
-/// Records the verdicts, behind their rows. One that wrote what was there already has left no row, and is none.
+/// Records the verdicts, after their rows are stamped. A verdict that wrote the existing values left no row
+/// event, and is ignored.
 pub fn note_verdicts(rows: &mut Rows, overturned: &[Overturn], ledger: &mut Ledger, local: Version) {
     for &Overturn { row, stands_for } in overturned {
         if ledger.newest(&row) == Some(local) {
-            // Whoever edits a record puts no time to come into the ledger.
+            // An edited conflict record must not put a future time into the ledger.
             let change =
                 stands_for.filter(|change| *change < local).map(|change| (verdict_for(row, local), change));
             for (key, version) in [(last_verdict(row), local)].into_iter().chain(change) {

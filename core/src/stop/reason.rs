@@ -1,4 +1,4 @@
-//! A code together with the text that explains it.
+//! The reason for a stop or a hold: a stable code for programs, and a text for people.
 
 use std::fmt;
 

@@ -1,10 +1,10 @@
-//! Whether a filter of table globs may choose, or surely takes out, tables of one schema. Needed
-//! for statements that name a schema as a whole.
+//! Decides whether a table filter could select some tables of a schema, or selects all of them. This is
+//! needed for statements that name a whole schema, such as `DROP DATABASE`.
 
 use crate::tables::{TableFilter, TableName};
 
-/// Whether the filter could choose some table of the schema, whatever its name. Says yes in doubt:
-/// a glob that takes out only part of a schema does not count.
+/// Whether the filter could select any table of the schema. If in doubt, it returns true: a glob that
+/// excludes only part of the schema is ignored.
 pub fn could_choose_in(filter: &TableFilter, schema: &str) -> bool {
     if TableName::new(schema, "").is_internal() {
         return false;
@@ -62,12 +62,12 @@ fn pass_stars(glob: &[u8], at: &mut [bool]) {
     }
 }
 
-/// Some name that is not empty matches: every rest but the empty one can be satisfied.
+/// Whether the rest of a glob matches some non-empty name. Only the empty glob does not.
 fn takes_some(rest: &[u8]) -> bool {
     !rest.is_empty()
 }
 
-/// Every name that is not empty matches.
+/// Whether the rest of a glob matches every non-empty name.
 fn takes_all(rest: &[u8]) -> bool {
     let questions = rest.iter().filter(|&&byte| byte == b'?').count();
     rest.contains(&b'*') && questions <= 1 && rest.iter().all(|byte| matches!(byte, b'*' | b'?'))

@@ -74,7 +74,7 @@ impl RowNote {
         }
     }
 
-    /// Takes a note from the start of `bytes`. None: they are damaged.
+    /// Reads a note from the start of `bytes`. Returns `None` if they are damaged.
     pub fn read(bytes: &mut &[u8]) -> Option<RowNote> {
         let key = |bytes: &mut &[u8]| take(bytes).map(u128::from_be_bytes).map(KeyHash);
         let version = |bytes: &mut &[u8]| {

@@ -1,5 +1,6 @@
-//! How the rows of a transaction lie in a frame: each has a slot of 48 bytes, and what only some rows have lies beside
-//! the slots, in the order of the rows. Three times as much would be kept, sent and read if every row had room for all.
+//! The compact layout of row stamps in a frame. Each row has a fixed slot of 48 bytes. Fields that only some
+//! rows have are in separate arrays, in the order of the rows. If every slot had space for all fields, three
+//! times as much would be stored, sent and read.
 
 use rkyv::rancor::{Fallible, Source, fail};
 use rkyv::with::{ArchiveWith, DeserializeWith, SerializeWith};
@@ -14,7 +15,7 @@ use crate::version::{ArchivedVersion, Version};
 /// Archives rows as [`Columns`].
 pub struct PackedRows;
 
-/// What every row has. No byte between the fields is left over, so that many are copied at once.
+/// The fields that every row has. There is no padding, so many slots can be copied at once.
 #[derive(Archive, Serialize, Debug, Clone, Copy)]
 #[repr(C)]
 pub struct PackedStamp {
@@ -22,10 +23,10 @@ pub struct PackedStamp {
     time: Micros,
     origin: InstanceId,
     row: u32,
-    /// The row's image after the change; where it has none, the one before.
+    /// The row's after image, or its before image if it has no after image.
     image: Span,
     table: u32,
-    /// Its [`RowKind`] in the lowest two bits, and whether it has what the constants name.
+    /// The [`RowKind`] in the lowest two bits, and the flags that are defined below.
     has: u32,
 }
 
@@ -45,11 +46,11 @@ pub struct Columns {
     /// The images before the change, of rows that have both.
     before: Vec<Span>,
     old_keys: Vec<KeyHash>,
-    /// Of each row its base, then its old one.
+    /// For each row, its base and then the base of its old key, if it has them.
     bases: Vec<Version>,
 }
 
-/// An archive whose slots name what is not beside them, or not all of it.
+/// The flags in the slots do not match the lengths of the other arrays.
 #[derive(Debug, thiserror::Error)]
 #[error("the rows of a stored transaction are inconsistent")]
 struct Crooked;

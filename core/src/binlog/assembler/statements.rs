@@ -1,4 +1,5 @@
-//! What the statements in the stream do to the transaction that is being read.
+//! The assembler's handling of query events: BEGIN, COMMIT, savepoints, DDL, and writes that were logged as
+//! statements.
 
 use bytes::Bytes;
 
@@ -41,7 +42,7 @@ impl Assembler {
             self.open.get_or_insert_with(|| Open::at(header)).begun = true;
             return Ok(());
         }
-        // A statement without a GTID event before it stands alone.
+        // A statement without a GTID event before it is outside any transaction.
         if self.open.is_none() {
             self.begin(Open::at(header))?;
         }
@@ -60,7 +61,7 @@ impl Assembler {
             Statement::Rollback => return self.close(header, Ending::Rollback, out),
             Statement::Savepoint(name) => open.savepoint(&name),
             Statement::RollbackTo(name) => open.roll_back_to(name)?,
-            // Temporary tables have no recognised name and concern nobody else.
+            // Statements on temporary tables have no recognised table name, and are ignored.
             Statement::Ddl(ddl) if ddl.kind == DdlKind::Destructive || !ddl.tables.is_empty() => {
                 open.ddl(ddl, event)
             }
@@ -82,7 +83,7 @@ impl Assembler {
         let idle_alter = self.open.as_ref().is_some_and(|open| open.idle_alter);
         match statement {
             Statement::Ddl(ddl) if !idle_alter => {
-                // Rows do not come before a statement that stands alone: they would be dropped with it.
+                // No rows may precede a statement outside a transaction, because they would be lost here.
                 let alone = |open: &mut Open| !open.has_rows && open.chunks == 0;
                 let open = self.open.take_if(alone).ok_or(AssembleError::NotEnded)?;
                 out.push(Assembled::Ddl(RawDdl {

@@ -1,4 +1,5 @@
-//! What becomes of the group that is being read where it belongs to an XA transaction.
+//! The assembler's handling of XA transactions: their start, their XA PREPARE, and the later commit or
+//! rollback.
 
 use super::{AssembleError, Assembled, Assembler, Ending};
 use crate::binlog::event::EventHeader;
@@ -29,7 +30,7 @@ impl Assembler {
             XaStatement::End => {}
             XaStatement::Prepare(xid) => return self.prepared(xid, header, out),
             XaStatement::Commit { xid, one_phase } => {
-                // Rows of its own: it is not about those that were prepared.
+                // A commit with rows of its own does not refer to a prepared transaction.
                 if one_phase || open.has_rows || open.chunks > 0 {
                     return self.close(header, Ending::Commit, out);
                 }

@@ -1,8 +1,9 @@
-//! Partial updates: what `binlog_row_value_options = PARTIAL_JSON` writes instead of a whole document.
+//! Applies partial JSON updates, which `binlog_row_value_options = PARTIAL_JSON` logs instead of whole
+//! documents.
 //!
-//! Differences come one behind the other: operation 1 byte (0 replace, 1 insert, 2 remove), the path
-//! (packed length and text), and but for removals the value (packed length and document). Paths are
-//! `$`, `.key`, `."key"` and `[index]`. Source: MySQL source documentation, `Json_diff`.
+//! Each difference has an operation byte (0 replace, 1 insert, 2 remove) and a path (packed length and text).
+//! Except for removals, a value follows (packed length and document). Paths consist of `$`, `.key`, `."key"`
+//! and `[index]`. Source: MySQL source documentation, `Json_diff`.
 
 use super::*;
 use crate::cursor::Cursor;
@@ -38,7 +39,7 @@ pub(in crate::binlog) fn apply(document: &[u8], diffs: &[u8]) -> Result<Vec<u8>,
         steps.push((operation, legs(path)?, value));
     }
     let mut json = read::document(document)?;
-    // Keys live as long as what they are put into.
+    // The steps are collected first, because the document borrows inserted keys from them.
     for (operation, legs, value) in &steps {
         step(&mut json, *operation, legs, value.clone())?;
     }

@@ -72,7 +72,8 @@ pub fn text(document: &[u8]) -> Result<String, Malformed> {
     Ok(out)
 }
 
-/// The document that the server prints exactly so; None: there is none. Times and binary strings in it become texts.
+/// Builds the binary document that the server would print exactly as `printed`, if there is one. Times and
+/// binary strings in it become JSON strings.
 pub(super) fn from_text(printed: &str) -> Option<Vec<u8>> {
     let (kind, content) = parse::value(&mut &*printed, 0)?;
     let document = [&[kind][..], &content].concat();

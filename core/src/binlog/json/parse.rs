@@ -1,10 +1,11 @@
-//! Documents from the text that a server prints. A general parser would not tell the DECIMAL 1.50 from the double 1.5.
+//! Parses the JSON text that a server prints into MySQL's binary JSON. A general parser would not distinguish
+//! the DECIMAL 1.50 from the double 1.5.
 
 use super::*;
 use crate::binlog::decimal;
 use crate::binlog::image::NEWDECIMAL;
 
-/// Type and content of the value at the front of `rest`, which moves behind it.
+/// Parses the value at the start of `rest`, advances past it, and returns its type and content.
 pub(super) fn value(rest: &mut &str, depth: usize) -> Option<(u8, Vec<u8>)> {
     if depth > DEPTH_MAX {
         return None;
@@ -60,7 +61,7 @@ fn scalar(rest: &mut &str) -> Option<(u8, Vec<u8>)> {
     write::value(&json).ok()
 }
 
-/// The double that prints so.
+/// The double that the server prints as `word`, if there is one.
 fn double(word: &str) -> Option<Json<'static>> {
     let (double, mut printed) = (Json::Double(word.parse().ok()?), String::new());
     text::write(&mut printed, &double).ok()?;

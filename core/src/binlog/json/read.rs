@@ -1,4 +1,4 @@
-//! Bytes to documents.
+//! Decodes MySQL's binary JSON into a tree of values.
 
 use super::*;
 use crate::cursor::Cursor;
@@ -12,8 +12,8 @@ fn invalid(found: u64) -> Malformed {
 /// Takes a document apart.
 pub(super) fn document(bytes: &[u8]) -> Result<Json<'_>, Malformed> {
     let Some((&kind, content)) = bytes.split_first() else { return Ok(Json::Null) };
-    // Offsets may point anywhere, and twice to the same place: without a limit a small document could
-    // unfold to one beyond all bounds. In a server's, every value has bytes of its own.
+    // Several offsets may point to the same bytes, so without a limit a small document could expand without
+    // bound. In a document that a server wrote, every value has its own bytes.
     JsonReader { budget: bytes.len() + 1 }.value(kind, content, 1)
 }
 
@@ -21,7 +21,7 @@ struct JsonReader {
     budget: usize,
 }
 
-/// How wide the numbers of a container are.
+/// The size in bytes of a container's counts and offsets.
 #[derive(Clone, Copy)]
 struct Width(usize);
 
@@ -66,7 +66,7 @@ impl JsonReader {
         })
     }
 
-    /// Bytes behind their length.
+    /// Reads a length, and then that many bytes.
     fn counted<'a>(&mut self, mut cursor: Cursor<'a>) -> Result<&'a [u8], Malformed> {
         let mut len = 0usize;
         for shift in [0, 7, 14, 21, 28] {
@@ -106,7 +106,7 @@ impl JsonReader {
         Ok(Json::Object(members))
     }
 
-    /// An entry per value, and the value that it says or points to.
+    /// Reads a value entry, and the value that it contains or points to.
     fn entry<'a>(
         &mut self,
         cursor: &mut Cursor<'a>,
@@ -128,7 +128,7 @@ impl JsonReader {
     }
 }
 
-/// Values that stand in their entry.
+/// Whether values of this type are stored inside their entry.
 pub(super) fn is_inline(kind: u8, width: usize) -> bool {
     matches!(kind, LITERAL | INT16 | UINT16) || (width == 4 && matches!(kind, INT32 | UINT32))
 }

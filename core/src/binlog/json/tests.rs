@@ -1,3 +1,5 @@
+//! Tests of reading, writing and printing MySQL's binary JSON.
+
 use proptest::prelude::*;
 
 use super::*;

@@ -1,4 +1,4 @@
-//! Documents as text, as the server prints them.
+//! Formats a decoded JSON document as text, exactly as the server prints it.
 
 use std::fmt::Write;
 

@@ -1,4 +1,4 @@
-//! Documents as bytes.
+//! Encodes a tree of JSON values in MySQL's binary JSON format.
 
 use super::read::is_inline;
 use super::*;
@@ -54,7 +54,7 @@ fn counted(mut out: Vec<u8>, content: &[u8]) -> Vec<u8> {
     out
 }
 
-/// With short offsets where they reach. Arrays have no keys.
+/// Encodes an object or an array, with two-byte offsets if they are enough. Arrays have no keys.
 pub(super) fn container(
     small: u8,
     large: u8,
@@ -88,7 +88,7 @@ fn lay_out(width: usize, len: usize, keys: &[&[u8]], values: &[(u8, Vec<u8>)]) -
         out.push(*kind);
         if is_inline(*kind, width) {
             let mut place = content.clone();
-            // A negative number fills its place.
+            // A negative number is sign-extended.
             let fill = if *kind == INT16 && content[1] & 0x80 != 0 { 0xff } else { 0 };
             place.resize(width, fill);
             out.extend(place);

@@ -1,5 +1,6 @@
-//! A table map event as the server would write it with `binlog_row_metadata = FULL`. Layouts:
-//! [`table_map`](crate::binlog::table_map) and [`metadata`](crate::binlog::metadata).
+//! Builds a table map event from a table's definition, as the server would write it with `binlog_row_metadata
+//! = FULL`. The layouts are described in [`table_map`](crate::binlog::table_map) and
+//! [`metadata`](crate::binlog::metadata).
 
 use super::Unpackable;
 use crate::binlog::event::{EventHeader, EventType, set_event_size};
@@ -16,14 +17,14 @@ use crate::flavour::Flavour;
 const EXACT_BITS: u16 = 1;
 const HIDDEN_KEY: u16 = 4;
 
-/// What the event says beside the table's columns.
+/// The fields of the event that do not come from the table's columns.
 #[derive(Debug, Clone, Copy)]
 pub struct MapHead {
     pub flavour: Flavour,
     pub server_id: u32,
     /// Seconds since 1970.
     pub timestamp: u32,
-    /// By `sql_generate_invisible_primary_key`.
+    /// Whether the primary key was created by `sql_generate_invisible_primary_key`.
     pub has_hidden_key: bool,
 }
 
@@ -150,7 +151,7 @@ fn layout(column: &Column, flavour: Flavour) -> Option<(u8, u16)> {
         "bit" => (BIT, pair(length % 8, length / 8)),
         "year" if length != 2 => (YEAR, 0),
         "date" => (DATE, 0),
-        // A comment says that it has the layout of old servers.
+        // A comment in the type means that it has the storage format of old servers.
         "time" | "datetime" | "timestamp" if text.contains("/*") => return None,
         "time" => (TIME2, length),
         "datetime" => (DATETIME2, length),

@@ -1,9 +1,10 @@
-//! Rows that were read with SELECT, as the binlog would have them.
+//! Converts rows that were read with SELECT into table map events and row images, as the binlog would have
+//! them. Copies and repairs can thus be applied like captured rows.
 //!
-//! | file | what |
+//! | file | contents |
 //! |---|---|
-//! | `map` | a table map event, from what a server says of the table |
-//! | `value` | the SQL that prints a value without loss, and its bytes in an image |
+//! | `map` | builds a table map event from the server's definition of a table |
+//! | `value` | the SQL that prints a value without loss, and the encoding of that text in a row image |
 
 mod map;
 mod value;
@@ -13,7 +14,7 @@ pub use value::printed;
 
 use crate::catalog::Column;
 
-/// A column whose type or value has no image. A person must see to it.
+/// A column whose type or value cannot be converted to a row image. An operator must resolve this.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("column {column} ({column_type}) cannot be converted to its binlog representation")]
 pub struct Unpackable {

@@ -1,3 +1,5 @@
+//! Tests that printed values can be packed into row images and read back.
+
 use proptest::prelude::*;
 
 use super::*;

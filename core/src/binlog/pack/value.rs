@@ -1,4 +1,5 @@
-//! One value, from how a server prints it to how [`image`](crate::binlog::image) reads it.
+//! Converts one value from the text that a server prints to the bytes that [`image`](crate::binlog::image)
+//! decodes.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -19,7 +20,7 @@ pub fn printed(column: &Column, name: &str) -> String {
         (STRING | VARCHAR | BLOB | VARCHAR_COMPRESSED | BLOB_COMPRESSED, _) => {
             format!("CAST({name} AS BINARY)")
         }
-        // By themselves they print fewer digits than they have.
+        // Without the cast, the server prints fewer digits than it stores.
         (FLOAT | DOUBLE, _) => format!("CAST({name} AS DOUBLE)"),
         _ => format!("CAST({name} AS CHAR)"),
     }
@@ -29,12 +30,14 @@ fn type_name(column: &Column) -> &str {
     SqlType::read(column.column_type.as_deref().unwrap_or_default()).name
 }
 
-/// Appends the value; None: it is none of the column, and `image` may have a part of it.
+/// Appends the value. Returns `None` if it is not valid for the column, in which case `image` may contain
+/// part of it.
 pub(super) fn pack(image: &mut Vec<u8>, column: &Column, bytes: &[u8]) -> Option<()> {
     let text = || std::str::from_utf8(bytes).ok();
     let [low, high] = column.meta.to_le_bytes();
     let width = |bytes_max: usize| if bytes_max > 255 { 2 } else { 1 };
-    // Method 0 says that a value of a COMPRESSED column is not; an empty one has no method.
+    // In a COMPRESSED column, method 0 means that the value is not compressed. An empty value has no method
+    // byte.
     let stored = || if bytes.is_empty() { Vec::new() } else { [&[0], bytes].concat() };
     match real_type(column.type_code, column.meta) {
         TINY => integer(image, text()?, 1)?,

@@ -1,3 +1,5 @@
+//! Tests of the capture engine on hand-made binlogs, including large transactions, savepoints and XA.
+
 mod auto_increment;
 mod doubts;
 mod runner;

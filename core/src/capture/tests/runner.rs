@@ -1,4 +1,4 @@
-//! A binlog made by hand, and all that an engine needs around it, in memory.
+//! A test driver for the capture engine. It builds a binlog in memory, and carries out the engine's effects.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, VecDeque};

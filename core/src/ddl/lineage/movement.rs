@@ -1,4 +1,5 @@
-//! What a DDL statement does to the names under which data can be found. All names are in lower case.
+//! Finds how a DDL statement moves data to another table or column name, for example by a rename or a copy.
+//! Provenance is computed from these movements. All names are in lower case.
 
 use crate::binlog::classify::{Statement, classify};
 use crate::binlog::sql::{Words, placed_tokens};

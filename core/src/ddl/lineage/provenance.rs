@@ -1,9 +1,9 @@
-//! Under which other names the data of a table and its columns is known.
+//! Finds the other names that the data of a table and its columns has had, or will get.
 //!
-//! Masks and `where` filters are configured by name, and DDL changes names. The provenance is read from the schema history
-//! alone, so it does not depend on the configuration or on which statements a reader has seen. It travels with the table's
-//! definition to the node that applies the transforms. Names are in lower case, and where a statement leaves a doubt, both
-//! names count.
+//! Masks and `where` filters are configured by name, and DDL changes names. The provenance is read from the
+//! catalog alone, so it does not depend on the configuration or on which statements a reader has seen. It is
+//! sent with the table's definition to the node that applies the transforms. Names are in lower case, and if
+//! a statement is ambiguous, both names count.
 
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,5 @@
-//! Objects as a server has them, and how they differ between two servers.
+//! The definitions of views, triggers, routines and events as a server reports them. They are used to compare
+//! two servers, and to create the objects at a target.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,17 +18,17 @@ use crate::time::Micros;
 const OF_ONE_FLAVOUR: [&str; 6] = ["query", "columns", "algorithm", "parameters", "sql_mode", "collation"];
 const UTF8MB4_GENERAL_CI: u16 = 45;
 
-/// What a server is asked.
+/// A request to a server for the definitions of objects.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct ObjectQuestion {
     pub objects: Vec<StoredObject>,
-    /// Also what it takes to create them elsewhere.
+    /// Whether to also return the statements that create the objects.
     pub prints: bool,
     /// Tables that are to get triggers.
     pub tables: Vec<TableName>,
 }
 
-/// Its answer. What the server does not have is left out.
+/// The server's reply. Objects that do not exist are omitted.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ObjectLook {
     pub flavour: Flavour,
@@ -43,9 +44,9 @@ pub struct ObjectLook {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObjectDefinition {
     pub object: StoredObject,
-    /// Of a trigger.
+    /// The table of a trigger.
     pub table: Option<TableName>,
-    /// By the words that users see.
+    /// The attributes of the object, under the names that users see.
     pub parts: BTreeMap<String, String>,
     pub printed: Option<PrintedObject>,
 }
@@ -55,14 +56,14 @@ pub struct ObjectDefinition {
 pub struct PrintedObject {
     pub statement: String,
     pub sql_mode: String,
-    /// Of an event.
+    /// The time zone of an event.
     pub time_zone: Option<String>,
     /// The ids of a collation of `character_set_client`, and of `collation_connection`.
     pub collations: (u16, u16),
 }
 
 impl ObjectLook {
-    /// Those of a channel with these tables.
+    /// The objects that belong to a channel with these tables.
     fn carried(&self, tables: &TableFilter) -> Vec<&ObjectDefinition> {
         let tables = NameCase::of_setting(self.ignores_case.into()).filter(tables.clone());
         self.definitions.iter().filter(|one| carries(&tables, &one.object, one.table.as_ref())).collect()
@@ -74,7 +75,7 @@ impl ObjectLook {
         self.definitions.iter().any(|one| one.table.is_some() && !carried.contains(&one))
     }
 
-    /// Those of a channel with these tables that the target does not have.
+    /// The channel's objects that the target lacks.
     pub fn missing_at(&self, target: &ObjectLook, tables: &TableFilter) -> Vec<&ObjectDefinition> {
         let key = |one: &ObjectDefinition| match one.object.kind {
             ObjectKind::View | ObjectKind::Trigger if !target.ignores_case => one.object.clone(),
@@ -84,7 +85,7 @@ impl ObjectLook {
         self.carried(tables).into_iter().filter(|one| !present.contains(&key(one))).collect()
     }
 
-    /// Whether two answers to one question prove that the objects are the same.
+    /// Whether two replies to the same request prove that the objects are the same.
     pub fn has_same_objects(&self, other: &ObjectLook) -> bool {
         self.definitions == other.definitions && !self.definitions.iter().any(ObjectDefinition::is_hidden)
     }

@@ -1,5 +1,5 @@
-//! What the target has done to an object itself, beside what its source knew of. See [`crate::ddl::history`] for what it
-//! means that a statement is accounted for.
+//! Detects that the target has changed a stored object itself without the source's knowledge.
+//! [`crate::ddl::history`] explains what it means that a statement is accounted for.
 
 use std::borrow::Borrow;
 use std::collections::BTreeSet;
@@ -23,14 +23,15 @@ pub struct ObjectHistory {
 /// The target has changed an object without the knowledge of the source, which has changed it too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConcurrentChange {
-    /// What becomes of the source's statement, which is not run.
+    /// The outcome of the source's statement, which is not run.
     pub settlement: Settlement,
-    /// That holds only once both sites have the same definition. Until then the statement waits.
+    /// Whether that outcome applies only once both sites have the same definition. Until then the statement
+    /// waits.
     pub needs_equal_objects: bool,
 }
 
 impl ObjectHistory {
-    /// Of the statements after `since` (exclusive).
+    /// Collects the statements after `since` (exclusive).
     pub fn of<E: Borrow<CatalogEntry>>(
         catalog: &[E],
         (target, since): (InstanceId, Scn),
@@ -54,7 +55,7 @@ impl ObjectHistory {
         self.statements.iter().filter(|(_, statement)| statement.objects.iter().any(is_wanted)).collect()
     }
 
-    /// Of the statements on any of these objects.
+    /// The ids of the statements on any of these objects.
     pub fn ids(&self, objects: &[StoredObject]) -> Vec<StatementId> {
         self.on(objects).into_iter().map(|(id, _)| *id).collect()
     }
@@ -64,7 +65,7 @@ impl ObjectHistory {
         self.on(std::slice::from_ref(object)).last().is_some_and(|(_, last)| last.verb == ObjectVerb::Drop)
     }
 
-    /// None: the source knew of all that the target has done to the statement's objects.
+    /// Returns `None` if the source knew of everything that the target has done to the statement's objects.
     pub fn concurrent(
         &self,
         (id, statement): (StatementId, &ObjectStatement),

@@ -1,4 +1,5 @@
-//! Which objects a channel has: the triggers of its tables, and all other objects of the schemas that it takes whole.
+//! Decides which stored objects belong to a channel: the triggers of its tables, and all other objects in the
+//! schemas that it replicates completely.
 
 use super::{ObjectKind, StoredObject};
 use crate::binlog::classify::ALL_TABLES;
@@ -19,7 +20,8 @@ pub fn has_objects(tables: &TableFilter) -> bool {
     tables.globs.iter().any(|glob| glob == WITH_OBJECTS)
 }
 
-/// Whether a channel of these tables has the object. `table` is that of a trigger; without it, the answer is yes in doubt.
+/// Whether the object belongs to a channel with these tables. `table` is the table of a trigger. If that is
+/// unknown, any trigger that could belong counts.
 pub fn carries(tables: &TableFilter, object: &StoredObject, table: Option<&TableName>) -> bool {
     let schema = &object.name.schema;
     match (object.kind, table) {

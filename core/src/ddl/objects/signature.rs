@@ -32,7 +32,7 @@ const TOKENS: u64 = 1 << 28;
 /// Where a query event has the thread id: right after the header that all events have.
 const THREAD_ID: Range<usize> = 19..23;
 
-/// The id as far as a signature can hold it. All sites know the statement by this one.
+/// Shortens an id to what a signature can hold. All sites identify the statement by the shortened id.
 pub fn shortened(id: StatementId) -> StatementId {
     let is_short = (id.scn.epoch, id.scn.log_index) == (0, 0) && (1..TOKENS).contains(&id.scn.log_pos);
     match is_short {
@@ -45,7 +45,8 @@ fn with_token(origin: InstanceId, token: u64) -> StatementId {
     StatementId { origin, scn: Scn::of_transaction(0, 0, token) }
 }
 
-/// Has a statement that runs with these settings logged under this id. Without one, no direction passes the statement on.
+/// Changes the settings so that the statement is logged with this id. Without an id, no direction replicates
+/// the statement.
 pub fn sign(settings: &mut SessionSettings, id: Option<StatementId>) {
     let token = id.map_or(0, |id| shortened(id).scn.log_pos);
     settings.auto_increment_increment = INCREMENTS.start + (token >> OFFSET_BITS) as u16;

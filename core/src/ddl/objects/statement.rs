@@ -1,7 +1,7 @@
-//! What a statement does to stored objects, and its text for another site.
+//! Parses statements on views, triggers, routines and events, and builds the text that another site runs.
 //!
-//! Only the head of a statement is read. The rest stays as it is, and the target's server is told to take the whole as
-//! one statement. Syntax: "Data Definition Statements" in the MySQL manual.
+//! Only the start of a statement is parsed. The rest stays as it is, and the target's server must accept the
+//! whole as one statement. Syntax: "Data Definition Statements" in the MySQL manual.
 
 use std::ops::Range;
 
@@ -45,11 +45,11 @@ pub struct ObjectStatement {
     pub(super) wording: String,
     /// What the query of a view may read.
     reads: Vec<TableName>,
-    /// Stretches of `wording`, and what another site runs in their place.
+    /// Ranges of `wording`, each with the text that another site runs in its place.
     edits: Vec<(Range<usize>, String)>,
 }
 
-/// What a captured statement does to stored objects; None: it is about something else.
+/// Parses a captured statement. Returns `None` if it is not about stored objects.
 pub fn of(ddl: &Ddl, settings: Option<&SessionSettings>) -> Option<ObjectStatement> {
     let is_of_no_table = ddl.kind == DdlKind::Other && ddl.tables.is_empty();
     is_of_no_table.then(|| ObjectStatement::read(&ddl.schema, &ddl.statement, settings)).flatten()
@@ -249,7 +249,7 @@ impl ObjectStatement {
         carries(&tables.in_lower_case(), &object.in_lower_case(), table.as_ref())
     }
 
-    /// What is left of it for a channel of these tables; None: nothing.
+    /// Reduces the statement to the objects of a channel with these tables. Returns `None` if none is left.
     pub fn within(mut self, tables: &TableFilter) -> Option<ObjectStatement> {
         let is_exact = |object: &StoredObject| carries(tables, object, self.table.as_ref());
         let mut kept = self.objects.clone();
@@ -294,7 +294,7 @@ impl ObjectStatement {
         let (mut text, mut done, mut edits) = (String::new(), 0, self.edits.clone());
         edits.sort_by_key(|(stretch, _)| (stretch.start, stretch.end));
         for (stretch, other) in edits {
-            // One within a stretch that is replaced as a whole goes with that.
+            // An edit inside a range that was replaced as a whole is skipped.
             if stretch.start >= done {
                 text.push_str(&self.wording[done..stretch.start]);
                 text.push_str(&other);

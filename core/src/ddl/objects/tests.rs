@@ -1,4 +1,4 @@
-//! The statements are as MariaDB 10.11 and MySQL 8.4 log them.
+//! Tests of statements on stored objects. The statements are written as MariaDB 10.11 and MySQL 8.4 log them.
 
 use std::collections::BTreeSet;
 

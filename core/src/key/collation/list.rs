@@ -1,11 +1,12 @@
-//! The collations that are weighed exactly.
+//! The table of collations for which Weft can compute exact collation keys, with their ids, names and
+//! weights.
 
-/// A collation that pads with spaces, and its twin that does not.
+/// A PAD SPACE collation, and its NO PAD variant.
 pub(super) struct Collation {
-    /// As `information_schema.collations.id`; the twin's is greater by [`NOPAD`].
+    /// The id in `information_schema.collations`. The id of the NO PAD variant is greater by [`NOPAD`].
     pub id: u16,
     pub name: &'static str,
-    /// Empty: it has no twin.
+    /// Empty if there is no NO PAD variant.
     pub nopad_name: &'static str,
     pub weights: Weights,
 }
@@ -13,7 +14,7 @@ pub(super) struct Collation {
 /// The distance between the ids of a collation and its nopad twin.
 pub(super) const NOPAD: u16 = 1024;
 
-/// In place of a space: those at the end of a value count.
+/// Replaces the encoding of a space if trailing spaces are significant.
 pub(super) const NO_PAD: &[u8] = &[];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,7 +68,7 @@ macro_rules! bytewise {
     };
 }
 
-/// Rising by id. `binary` (63) is apart: it has no twin and no padding.
+/// Sorted by id. `binary` (63) is not listed, because it has neither padding nor a NO PAD variant.
 pub(super) static COLLATIONS: [Collation; 88] = [
     bytewise!(3, "dec8_swedish_ci", "dec8_swedish_nopad_ci", 0),
     bytewise!(4, "cp850_general_ci", "cp850_general_nopad_ci", 1),

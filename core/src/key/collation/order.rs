@@ -1,4 +1,4 @@
-//! The order of character values.
+//! Computes sort keys, so that Weft can order strings as the server's collation does.
 
 use std::cmp::Ordering;
 
@@ -9,7 +9,7 @@ use super::{BINARY, SINGLE_BYTES, UNICODE_520_SPACE, UNICODE_SPACE, find, weigh}
 /// The binary collations of these character sets sort by character code, which is not the order of their bytes.
 const NOT_IN_BYTE_ORDER: [&str; 5] = ["utf16", "sjis", "cp932", "ujis", "eucjpms"];
 
-/// Bytes that compare as if the shorter ones were filled up with a padding.
+/// Bytes that compare as if the shorter ones were extended with a padding.
 #[derive(Debug, Clone)]
 pub struct Padded {
     pub bytes: Vec<u8>,

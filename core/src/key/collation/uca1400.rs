@@ -66,7 +66,7 @@ pub(super) struct Uca1400 {
 }
 
 impl Uca1400 {
-    /// None: it is another one, or that of a language.
+    /// Returns `None` for any other collation, including the language-specific ones.
     pub(super) fn of(collation: u16) -> Option<Uca1400> {
         let kind = collation.checked_sub(FIRST_ID)?;
         let encoding = match kind >> 3 {
@@ -84,7 +84,7 @@ impl Uca1400 {
         Some(Uca1400 { encoding, pads: kind & 4 == 0, levels })
     }
 
-    /// Whether both write the characters that they have alike, and weigh them alike.
+    /// Whether both collations encode their common characters alike, and give them the same weights.
     pub(super) fn is_alike(self, other: Uca1400) -> bool {
         self == other && self.encoding == Encoding::Utf8
     }
@@ -96,9 +96,9 @@ impl Uca1400 {
         self.levels.iter().map(padding).map(Option::unwrap_or_default)
     }
 
-    /// Writes the weights of a text, level by level with a zero between, which is no weight. Beyond the first level the
-    /// server takes the shorter of two texts as if spaces followed whether they count or not, so that an accent at the
-    /// end has no case.
+    /// Writes the weights of a string, level by level, separated by a zero. After the first level, the server
+    /// pads the shorter of two strings with spaces even in a NO PAD collation, so a trailing accent has no
+    /// case.
     pub(super) fn weigh_into(self, out: &mut Vec<u8>, text: &[u8]) {
         let characters = self.encoding.characters(text);
         for (index, &level) in self.levels.iter().enumerate() {
@@ -115,7 +115,7 @@ impl Uca1400 {
     }
 }
 
-/// What a space weighs on each level.
+/// The weight of a space on each level.
 const SPACE: [u16; 3] = [0x0209, 0x0020, 0x0002];
 
 /// A character's code point, or a byte that belongs to none.
@@ -162,7 +162,7 @@ fn put_level(out: &mut Vec<u8>, characters: &[Character], level: usize) {
     }
 }
 
-/// Characters that are weighed together.
+/// A contraction, which is a sequence of characters that have one set of weights.
 struct Joined {
     characters: SmallVec<[u32; 3]>,
     /// Where the entry with their weights begins.
@@ -190,7 +190,7 @@ static JOINED: LazyLock<AllJoined> = LazyLock::new(|| {
     AllJoined { all, entries }
 });
 
-/// The most characters from `first` on that are weighed together, if it is not one alone.
+/// The longest contraction that starts with `first`, if there is one.
 fn joined(first: u32, behind: &[Character]) -> Option<&'static Joined> {
     let all = &JOINED.all;
     let from = all.partition_point(|joined| joined.characters[0] < first);

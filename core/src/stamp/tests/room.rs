@@ -1,4 +1,4 @@
-//! The room that a change leaves for answers to what it overwrites.
+//! Tests that consecutive versions of a row leave space for compensating writes between them.
 
 use super::*;
 use crate::ledger::answers::{LAST_ANSWERED, may_be_an_answer, room_mark, room_renewal_us};
