@@ -1,8 +1,7 @@
-//! Groups a stream of binlog events into transactions. It is a state machine that does no I/O.
+//! Groups a stream of binlog events into transactions, without doing any I/O.
 //!
-//! It tracks the binlog position in 64 bits, and emits each transaction once its end has been read. A large
-//! transaction is emitted in chunks, so that at most `spill_bytes` and one event are held. Any event that it
-//! does not understand is an error, because skipping it could lose rows.
+//! A large transaction is emitted in chunks, so at most `spill_bytes` and one event are held. Positions have
+//! 64 bits. An event that is not understood is an error, because skipping it could lose rows.
 
 mod statements;
 mod xa;
@@ -65,8 +64,7 @@ impl Assembler {
         }
     }
 
-    /// Sets the position at which the dump begins. An open transaction is forgotten, and its chunks must be
-    /// discarded.
+    /// Sets where the dump begins. An open transaction and its chunks are discarded.
     pub fn place(&mut self, log_index: u32, log_pos: u64) {
         self.open = None;
         self.payload = None;
@@ -104,9 +102,8 @@ impl Assembler {
         self.take(event, header, out)
     }
 
-    /// Continues to decompress a compressed transaction until it produces output. Returns false once nothing
-    /// is left, and the next event may be pushed. The work is done in steps, because the decompressed data
-    /// can be many times larger.
+    /// Decompresses more of a compressed transaction, in steps because it can be huge. Returns false once
+    /// nothing is left, and the next event may be pushed.
     ///
     /// # Errors
     /// As [`Assembler::push`].
@@ -185,8 +182,7 @@ impl Assembler {
         Ok(())
     }
 
-    /// Moves the position past the event. A header has only the low 32 bits of the position, or no position
-    /// at all.
+    /// Moves the position past the event. A header has only its low 32 bits, or no position at all.
     fn advance(&mut self, header: EventHeader, bytes: usize) -> Result<(), Malformed> {
         let heartbeat = matches!(header.kind, EventType::Heartbeat | EventType::HeartbeatV2);
         if header.is_artificial() || heartbeat {
@@ -339,8 +335,7 @@ impl Assembler {
         Ok(())
     }
 
-    /// Returns the event decompressed and with partial JSON updates expanded, and whether it is the last of
-    /// its statement.
+    /// Returns the decompressed and expanded event, and whether it ends its statement.
     fn whole_rows<'a>(
         &self,
         event: &'a [u8],
@@ -355,8 +350,7 @@ impl Assembler {
         Ok((event, ends_statement))
     }
 
-    /// Handles a rows event that lacks columns. Either the server omits them, or the session's
-    /// `binlog_row_image` is not FULL.
+    /// Handles rows that lack columns, because of the server or the session's `binlog_row_image`.
     fn rows_without_columns(
         &mut self,
         event: &[u8],
@@ -369,8 +363,7 @@ impl Assembler {
         let maps = open.maps_of_statement().filter_map(|map| Some((map, TableMap::parse(map, format).ok()?)));
         let found = { maps }.find(|(_, map)| map.table_id == table_id);
         let (bytes, map) = found.ok_or(AssembleError::NoTableMap { table_id })?;
-        // Weft's sessions use the server's global setting. Of Weft's own rows, only inserted and updated
-        // marks must be complete.
+        // Weft's sessions use the global setting. Of Weft's rows, only written marks must be complete.
         if map.name().schema == WEFT_SCHEMA {
             if map.name().table == "mark" && !deletes(kind) {
                 return Err(AssembleError::PartialMark);
@@ -446,8 +439,7 @@ impl Assembler {
             ends,
         };
         if rolled_back {
-            // A rollback does not restore a table. MariaDB logs in this way the table that a failed `CREATE
-            // OR REPLACE … SELECT` dropped.
+            // A rollback restores no table that a failed `CREATE OR REPLACE … SELECT` dropped on MariaDB.
             open.statements.retain(|ddl| ddl.kind == DdlKind::Destructive);
             open.statements.iter().for_each(|ddl| transaction.missing.add_statement(ddl));
             transaction.statements = open.statements;

@@ -23,10 +23,10 @@ pub fn packed_len(precision: u8, scale: u8) -> Option<usize> {
     Some(len(usize::from(precision - scale)) + len(usize::from(scale)))
 }
 
-/// Appends the number as SQL text with all `scale` digits behind the point, for example `-12.50`.
+/// Appends the number as SQL text with all `scale` digits after the point, for example `-12.50`.
 ///
 /// # Errors
-/// The length is not that of such a DECIMAL, or a group of digits holds too great a number.
+/// The length does not match the type, or a group of digits is out of range.
 pub fn write_text(out: &mut String, packed: &[u8], precision: u8, scale: u8) -> Result<(), Malformed> {
     let what = "DECIMAL";
     let expected = packed_len(precision, scale)

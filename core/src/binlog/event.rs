@@ -17,7 +17,7 @@ use crate::cursor::Malformed;
 
 /// Length of an event header in bytes.
 pub const HEADER_BYTES: usize = 19;
-/// Length of a CRC32 behind an event in bytes.
+/// The length of the CRC32 at the end of an event, in bytes.
 pub const CHECKSUM_BYTES: usize = 4;
 
 /// The file is still written to; only on format description events.

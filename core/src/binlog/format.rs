@@ -273,7 +273,7 @@ pub(crate) mod tests {
         assert_eq!((again.checksum, again.canonical()), (Checksum::None, format.canonical()));
     }
 
-    /// Its own entry would be read from what stands behind the list, which the canonical event leaves out.
+    /// Otherwise its own entry would be read from the bytes after the list, which the canonical event omits.
     #[test]
     fn a_list_of_lengths_that_ends_before_its_own_entry_is_refused() {
         let mut event = mariadb_fde(0, false);

@@ -31,7 +31,7 @@ fn heartbeat() -> Vec<u8> {
     event(EventType::Heartbeat, 0, b"b.000007")
 }
 
-/// A file whose head says `0-7-10`, with transactions 11 and 12 of domain 0, and what is behind it.
+/// A file that starts after `0-7-10` and has transactions 11 and 12 of domain 0, and the events after it.
 fn file() -> Vec<Vec<u8>> {
     vec![
         rotate(0, "b.000007"),
@@ -164,7 +164,7 @@ fn a_place_is_good_only_if_nothing_asked_for_is_behind_it() {
     assert_eq!(verdict("0-1-5,3-3-9", "0-1-5", "0-1-9"), "good", "domain 3 is the replica's own");
     assert!(verdict("3-3-9", "", "0-1-9").contains("none of these GTIDs"));
     assert!(verdict("0-1-12", "0-1-9", "0-1-9").starts_with("0-1-12 are not in"));
-    // Domain 1 was ahead when the replica stopped: 1-1-7 is behind 0-1-6, which is not among them.
+    // Domain 1 was ahead when the replica stopped: 1-1-7 comes after 0-1-6, which the replica lacks.
     assert!(verdict("0-1-5,1-1-7", "0-1-5,1-1-6", "0-1-9,1-1-9").contains("do not match a single position"));
     assert!(verdict("0-2-5", "0-1-5", "0-1-9").contains("do not match a single position"));
 }

@@ -194,7 +194,8 @@ mod tests {
         assert_eq!(choose(Some(&last()), &servers), Choice::Server(1));
     }
 
-    /// One slow answer was taken for that, and replicas got what the new primary lacked.
+    /// One slow reply was once mistaken for the end of a promotion, and replicas got what the new primary
+    /// lacked.
     #[test]
     fn a_promotion_is_taken_back_only_by_the_word_of_who_may_be_promoted() {
         let one = |id, writable| server(id, writable, "7-1-400", "7-1-400");

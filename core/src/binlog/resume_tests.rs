@@ -85,7 +85,7 @@ fn a_node_that_has_all_from_before_the_switch_goes_on_in_the_same_epoch_as_the_o
     assert_eq!(returns(None, begun(2, 12), 12), after("11-11-100", 2), "it holds nothing");
 }
 
-/// The former master had captured up to 120 when it was cut off; the follower, at 100, moved on.
+/// The former serving node had captured up to 120 when it was cut off. The follower took over at 100.
 #[test]
 fn a_node_that_held_more_than_was_gone_on_with_is_set_back() {
     assert!(
@@ -96,7 +96,8 @@ fn a_node_that_held_more_than_was_gone_on_with_is_set_back() {
     assert_eq!(returns(Some(silent), begun(2, 12), 12), after("11-11-120", 2));
 }
 
-/// It went on behind 120, and readers that had got into the other node's epoch never saw what lay between.
+/// The node once resumed after 120, and readers in the other node's epoch never saw the transactions in
+/// between.
 #[test]
 fn so_is_one_that_has_only_a_first_copy_of_more() {
     let copy = |newest| BufferedHistory { newest: None, ..held(newest) };
@@ -263,8 +264,8 @@ fn a_server_of_the_other_flavour_stops_capture() {
     );
 }
 
-/// Capture went on at server 12 in epoch 2, and the connection broke before a transaction came: the
-/// newest SCN is a place in the files of server 11, which were longer.
+/// Capture moved to server 12 in epoch 2, and the connection broke before a transaction arrived. The newest
+/// SCN is a position in the files of server 11, which were longer.
 #[test]
 fn a_switch_after_which_nothing_was_captured_yet_goes_on_by_gtid_in_the_same_epoch() {
     let server = CapturedServer { epoch: 2, server_id: 12, log_base: "log".into() };

@@ -88,8 +88,8 @@ impl ReuseCheck {
         &self.start
     }
 
-    /// Takes the next canonical event. None: more are needed. An event that cannot be read ends the check, and is left to the
-    /// capture.
+    /// Accepts the next canonical event, and returns `None` if more are needed. An unreadable event ends the
+    /// check, and is left to capture.
     pub fn push(&mut self, event: &[u8]) -> Option<ReuseFinding> {
         let mut assembled = Vec::new();
         let mut has_more = self.assembler.push(event, &mut assembled).map(|()| true);
@@ -184,7 +184,7 @@ fn content_of(frame: &Transaction) -> Vec<Vec<u8>> {
                 rows.silent.iter().take(KEYS_MAX).map(|silent| silent.key.0.to_be_bytes().to_vec()).collect()
             }
         },
-        // It stands in for rows that the binlog lacks, and its text is Weft's own.
+        // This statement replaces rows that the binlog lacks, and its text is Weft's own.
         Body::Ddl(_) if leading(&frame.raw).is_none() => Vec::new(),
         Body::Ddl(ddl) => vec![ddl.statement.clone().into_bytes()],
     };

@@ -61,7 +61,7 @@ pub enum XaStatement {
     Start,
     End,
     Prepare(Xid),
-    /// In one phase: it was not prepared, its rows are in the same group.
+    /// A one-phase commit was not prepared, and its rows are in the same group.
     Commit {
         xid: Xid,
         one_phase: bool,

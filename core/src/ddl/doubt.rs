@@ -12,8 +12,8 @@ use crate::binlog::sql::{Words, placed_tokens};
 use crate::transaction::DdlKind;
 use crate::unverified::DoubtCause;
 
-/// Why the statement's tables are unverified once a direction has passed it; None: the sites are sure to agree. This is
-/// for a statement that was not skipped.
+/// Why the tables of a statement that was not skipped are unverified after it, or `None` if the sites are
+/// sure to agree.
 pub fn cause_of_doubt(change: &SchemaChange, policy: DdlPolicy, two_way: bool) -> Option<DoubtCause> {
     let is_replicated = policy == DdlPolicy::Replicate;
     let is_in_order = is_replicated && !two_way;

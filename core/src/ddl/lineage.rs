@@ -285,8 +285,8 @@ pub(super) fn history_of<'a, E: Borrow<CatalogEntry>>(
     entries
 }
 
-/// The old and new names of the tables that a statement renames. A tool that puts its copy in a table's place uses names that
-/// begin with an underscore, and the table's history goes on under its own name.
+/// The old and new names of the tables that a statement renames. Names that begin with an underscore are
+/// ignored, because schema change tools use them, and the table's history continues under its own name.
 fn renames(entry: &CatalogEntry) -> Vec<(TableName, TableName)> {
     let CatalogItem::Ddl { schema, statement } = &entry.what else { return Vec::new() };
     let Some(Statement::Ddl(ddl)) = may_name(statement, "rename").then(|| classify(schema, statement)) else {

@@ -45,15 +45,15 @@ mod tests;
 pub mod tools;
 pub mod zone;
 
-/// What a channel does with the statements of its source.
+/// What a channel does with the DDL statements of its source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DdlPolicy {
-    /// They run at the target, or their tables wait.
+    /// Statements run at the target, or their tables are held.
     Replicate,
-    /// Rows go on by the names of their columns.
+    /// Statements are ignored, and rows are applied by the names of their columns.
     Ignore,
-    /// One that takes rows or tables away stops the direction.
+    /// A statement that deletes rows or drops tables stops the direction.
     #[default]
     Stop,
 }

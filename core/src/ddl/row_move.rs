@@ -49,7 +49,8 @@ enum RowMove {
 pub struct Crossing {
     /// The channel's tables that got rows from outside.
     pub entered: Vec<TableName>,
-    /// Needs no table outside the channel. None: nothing has to be run.
+    /// The statement to run instead, which uses no table outside the channel. It is `None` if nothing has to
+    /// be run.
     pub substitute: Option<String>,
     /// False for tablespaces: the target does not have the file, and would be left with an unusable table.
     pub may_run_as_written: bool,
@@ -98,7 +99,7 @@ impl Crossing {
         Some(Crossing { entered, substitute, may_run_as_written })
     }
 
-    /// Tells an operator which tables are going to be copied; None: none is.
+    /// The message that tells an operator which tables will be copied, if any.
     pub fn announcement(&self, target: &str) -> Option<String> {
         let tables = self.entered.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         (!tables.is_empty()).then(|| {

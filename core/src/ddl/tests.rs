@@ -189,7 +189,8 @@ fn what_is_run_on_a_large_table_takes_no_lock_and_still_says_the_same() {
     }
 }
 
-/// It was held again at each `pass`: for the hint of a site that had relayed it, or of a server that needs no lock for it.
+/// A statement was once held again after every `pass`, because it had the lock hint of a relay, or of a
+/// server that needs no lock for it.
 #[test]
 fn what_an_operator_passes_takes_the_lock_that_it_needs() {
     for (given, run) in [

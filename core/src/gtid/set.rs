@@ -8,8 +8,8 @@ use super::NotAGtid;
 use super::intervals::{Interval, Intervals};
 use super::mysql::{GtidSource, MySqlGtid, Tag, Uuid};
 
-/// A set of MySQL GTIDs, as `gtid_executed` has it. The text is `uuid:1-5:7,uuid:tag:1-3`; the server
-/// prints the tags of one uuid behind one another, `uuid:1-5:7:tag:1-3`, and both are read.
+/// A set of MySQL GTIDs, as in `gtid_executed`. Its text is `uuid:1-5:7,uuid:tag:1-3`. The server prints the
+/// tags of one uuid together, as `uuid:1-5:7:tag:1-3`, and both forms are parsed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct GtidSet {
     /// Every source has at least one number.

@@ -24,8 +24,9 @@ pub fn contested_parts(table: &TableVersion, unique: u16) -> IndexParts {
         .map_or_else(|| IndexPart::whole(&table.primary_key), UniqueKey::parts)
 }
 
-/// The parts of the source's columns in which a rival for this [contested key](contested_keys) is equal: those of that key,
-/// and of the target's key that is most like it. None: the target has no such key.
+/// The parts of the source's columns in which a rival for this [contested key](contested_keys) must be equal.
+/// They combine that key with the most similar key of the target. Returns `None` if the target has no such
+/// key.
 pub fn rival_parts(source: &TableVersion, unique: u16, target: &TableVersion) -> Option<IndexParts> {
     let own = contested_parts(source, unique);
     let is_there = |part: &IndexPart| target.column(&source.columns[usize::from(part.column)].name).is_some();
@@ -60,8 +61,8 @@ pub fn rival_parts(source: &TableVersion, unique: u16, target: &TableVersion) ->
     target.unique_keys.iter().map(UniqueKey::parts).chain(primary).filter_map(joined).min_by_key(size)
 }
 
-/// Whether the source tells two rows apart by a column, or a prefix of it, that the target has found equal. Each comes with
-/// the version of the source's table that it is laid out by; the collation of the first counts.
+/// Whether the source distinguishes two rows by a column, or a prefix of it, that the target considers equal.
+/// Each row comes with its version of the source's table, and the collation of the first is used.
 pub fn tells_apart(
     rows: [(&TableVersion, &[Value<'_>]); 2],
     target: &TableVersion,

@@ -44,7 +44,7 @@ mod tests {
     const DAYS_S: u64 = 12 * 86_400;
     const WINDOW_US: u64 = 7 * 86_400_000_000;
 
-    /// A ledger behind heartbeats at these seconds from now, which no other site holds back.
+    /// A ledger after heartbeats at these seconds from now, whose horizon no other site holds back.
     fn after(seconds: impl IntoIterator<Item = u64>) -> Ledger {
         let (mut ledger, mut guard) = (Ledger::default(), LeapGuard::default());
         ledger.set_window(WINDOW_US);
@@ -69,7 +69,8 @@ mod tests {
         assert_eq!((ledger.horizon(), ledger.heartbeat()), (at(4).minus(WINDOW_US), Some(at(4))));
     }
 
-    /// It was built again from the event buffer, or a direction that had yet to begin held its first horizon back.
+    /// A ledger has no horizon if it was rebuilt from the event buffer, or if a direction has not started
+    /// yet.
     #[test]
     fn a_ledger_without_a_horizon_sees_a_leap_too() {
         let (mut ledger, mut guard) = (Ledger::default(), LeapGuard::default());

@@ -365,7 +365,7 @@ mod tests {
         assert_eq!(ledger.len(), 400);
     }
 
-    /// It is further behind than the window is long, and is promoted.
+    /// The follower lags by more than the conflict window, and is promoted.
     #[test]
     fn a_follower_that_is_late_keeps_what_the_next_stamps_need() {
         let (window_us, mut late) = (60_000_000, Ledger::default());

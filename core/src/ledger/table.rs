@@ -35,7 +35,7 @@ struct LedgerSlot {
     /// The upper half of the key.
     high: u64,
     low: u64,
-    /// With the removed bit.
+    /// The time, with the `REMOVED` bit.
     time: u64,
     origin: u32,
 }

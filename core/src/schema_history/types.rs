@@ -54,8 +54,8 @@ mod tests {
         })
     }
 
-    /// What a target is told of `u` in the rows that stand at `ROWS`. `SEEN name type` are earlier rows, of which the server told the
-    /// type; statements with `&` between them have one SCN.
+    /// The type of `u` that a target receives for the rows at `ROWS`. `SEEN name type` stands for earlier
+    /// rows whose type the server reported. Statements that are joined by `&` have the same SCN.
     fn told(history: &str) -> Option<String> {
         let item = |step: &str| match step.split(' ').collect::<Vec<_>>()[..] {
             ["ROWS"] => version("u", None),
@@ -107,7 +107,8 @@ mod tests {
         );
     }
 
-    /// A table older than the history lost another column; its next rows were read behind `MODIFY u CHAR(36)`, and waited for ever.
+    /// A table older than the catalog lost another column. Its next rows were read after `MODIFY u CHAR(36)`,
+    /// and waited for ever.
     #[test]
     fn a_column_keeps_its_type_through_statements_that_give_it_no_other() {
         assert_told(

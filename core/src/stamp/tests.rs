@@ -260,7 +260,7 @@ fn a_transaction_in_chunks_is_stamped_as_in_one_piece() {
     assert!(chunks.iter().flat_map(|chunk| &chunk.rows).eq(&whole.rows));
 }
 
-/// As a large transaction passes: each chunk twice, with the marks that are found in it.
+/// Stamps chunks like a large transaction: in two passes, each chunk with its own marks.
 fn stamp_chunks(chunks: &mut [Rows], marks: &[Vec<PlacedMark>], ledger: &mut Ledger, commit: Micros) {
     let of = |index: usize| marks.get(index).map_or(&[][..], |marks| &marks[..]);
     let mut naming = Naming::default();
@@ -318,7 +318,8 @@ fn the_first_row_of_a_key_has_what_was_before_the_transaction_as_its_base() {
     }
 }
 
-/// A part meets a duplicate key, goes back to its savepoint and writes its mark anew: both name its rows.
+/// A part meets a duplicate key, rolls back to its savepoint and writes its mark again. Both marks name its
+/// rows.
 #[test]
 fn marks_with_no_row_between_them_name_the_same_rows() {
     let mut ledger = Ledger::default();

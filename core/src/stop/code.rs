@@ -111,7 +111,7 @@ stop_codes! {
     HistoryUnavailable = "history-unavailable",
     /// A node reads part of the binlog again, because another node took over at an earlier position.
     HistoryReread = "history-reread",
-    /// The same, and the node had to drop its row versions for it.
+    /// A node reads part of the binlog again, and had to drop its row versions to do so.
     VersionsDropped = "versions-dropped",
     /// Another node cannot be reached.
     NodeUnreachable = "node-unreachable",

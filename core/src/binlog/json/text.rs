@@ -45,8 +45,8 @@ fn push(out: &mut String, what: std::fmt::Arguments<'_>) {
     out.write_fmt(what).expect("writing to a String does not fail");
 }
 
-/// The shortest digits that read back as the same number; with an exponent where more than fifteen
-/// zeros would stand behind the point, or a whole number has more than fifteen digits.
+/// Writes the shortest digits that read back as the same number. An exponent is used if more than fifteen
+/// zeros would follow the point, or a whole number has more than fifteen digits.
 fn double(out: &mut String, number: f64) -> Result<(), Malformed> {
     if !number.is_finite() {
         return Err(Malformed::Invalid { what: "JSON number", found: number.to_bits() });
@@ -70,8 +70,8 @@ fn double(out: &mut String, number: f64) -> Result<(), Malformed> {
     Ok(())
 }
 
-/// Digits and decimal exponent of a number that is not negative. Of two that are as short and as near
-/// the server takes the even one.
+/// The digits and decimal exponent of a non-negative number. If two results are equally short and close, the
+/// server takes the even one.
 fn shortest(number: f64) -> (String, i32) {
     let shortest = format!("{number:e}");
     let decimals = shortest.find('e').map_or(0, |at| at.saturating_sub(2));

@@ -24,14 +24,14 @@ use crate::time::Micros;
 use crate::transaction::Transaction;
 use crate::unverified::Doubt;
 
-/// In the event of [`table_map`].
+/// The offset in the event of [`table_map`].
 const LENGTH_OF_V_AT: usize = 37;
 
 /// What applications do. Numbers are ids of rows of `d.t`; bytes name XA transactions.
 #[derive(Debug, Clone)]
 pub enum Act {
     Write(Vec<u32>),
-    /// The same, and behind it a change that is logged as its statement.
+    /// A write, followed by a change that is logged as a statement.
     WriteAndStatement(Vec<u32>),
     /// A change that is logged so.
     Statement(&'static str),
@@ -122,7 +122,7 @@ pub struct Runner {
     pub frames: Vec<Transaction>,
     pub stamps: HashMap<Scn, Micros>,
     pub spills: HashMap<SpillId, Vec<Bytes>>,
-    /// Each is told once.
+    /// Each entry is returned only once.
     pub programs: HashMap<ProgramEntry, Vec<StoredProgram>>,
     pub doubts: Vec<Doubt>,
     pub described: usize,

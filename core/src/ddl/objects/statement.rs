@@ -39,7 +39,7 @@ pub struct ObjectStatement {
     pub table: Option<TableName>,
     /// Why no other site can run it, as a clause that follows "because".
     pub obstacle: Option<&'static str>,
-    /// Likewise why it runs only if an operator agrees.
+    /// Why it runs only if an operator agrees, in the same form.
     pub doubt: Option<&'static str>,
     /// As it was logged, without a signature.
     pub(super) wording: String,
@@ -61,7 +61,8 @@ pub fn is_wanted(ddl: &Ddl, tables: &TableFilter) -> bool {
 }
 
 impl ObjectStatement {
-    /// None: it is about something else. Without `settings` it can be recognized, but must not be run.
+    /// Returns `None` if the statement is not about stored objects. Without `settings`, it can be recognized
+    /// but must not be run.
     pub fn read(schema: &str, logged: &str, settings: Option<&SessionSettings>) -> Option<ObjectStatement> {
         let lexer =
             |text| settings.map_or_else(|| SqlTokens::new(text), |of| SqlTokens::of_session(text, of));
@@ -101,7 +102,7 @@ impl ObjectStatement {
             statement.obstacle = Some("Weft cannot read the names in it");
         } else if verb == ObjectVerb::Create && kind == ObjectKind::Function && words.begins(&["RETURNS"]) {
             let mut rest = words;
-            // It loads a library into the server.
+            // A function with SONAME loads a library into the server, and is not a stored routine.
             if rest.take(3).has(&["SONAME"]) {
                 return None;
             }

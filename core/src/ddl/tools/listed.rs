@@ -17,7 +17,7 @@ use crate::transaction::DdlKind;
 
 /// The tools shorten the real table's name to stay within this.
 const NAME_CHARS_MAX: usize = 64;
-/// Of the time that `gh-ost --timestamp-old-table` puts into a name.
+/// The length of the time that `gh-ost --timestamp-old-table` puts into a name.
 const TIMESTAMP_DIGITS: usize = 14;
 
 /// What an instance's binlog says about tables whose names begin with an underscore. The default knows nothing.

@@ -61,7 +61,7 @@ enum Encoding {
 pub(super) struct Uca1400 {
     encoding: Encoding,
     pads: bool,
-    /// Of the algorithm's levels, counted from 0: those that count.
+    /// The levels of the algorithm that are compared, counted from 0.
     levels: &'static [usize],
 }
 
@@ -216,7 +216,7 @@ mod tests {
     fn weights_are_those_of_the_server() {
         let text = "aÄ b".as_bytes();
         assert_eq!(weights("utf8mb4_uca1400_nopad_ai_ci", text), "207520750209208F");
-        // But for what a space weighs at the end.
+        // The weight of a trailing space is omitted.
         assert_eq!(weights("utf8mb4_uca1400_nopad_as_ci", text), "207520750209208F000000200020002B");
         assert_eq!(weights("utf8mb4_uca1400_nopad_ai_cs", text), "207520750209208F000000020008");
         assert_eq!(weights("utf8mb4_uca1400_nopad_ai_ci", "漢가".as_bytes()), "FB40EF22FBC1AC00");
@@ -225,7 +225,7 @@ mod tests {
     #[test]
     fn characters_that_meet_are_weighed_together() {
         let ai_ci = |text: &str| weights("utf8mb4_uca1400_ai_ci", text.as_bytes());
-        // A vowel that Thai writes before its consonant is sorted behind it.
+        // A vowel that Thai writes before its consonant is sorted after it.
         assert_eq!(ai_ci("เก"), "33393373");
         assert_eq!(ai_ci("เก"), ai_ci("กเ"));
         assert_ne!(ai_ci("เ\u{1}ก"), ai_ci("เก"));
