@@ -14,7 +14,7 @@ use crate::key_hash::KeyHash;
 use crate::time::Micros;
 use crate::version::Version;
 
-/// Bytes of an entry, in memory and in checkpoints.
+/// The size of an entry in memory, in bytes.
 pub const ENTRY_BYTES: usize = 28;
 
 /// Allocators map blocks of this size separately, and return them to the system as soon as they are freed.
