@@ -1,4 +1,7 @@
-//! What a node gives another whose archive ends somewhere. Two copies of one server's file differ in their length alone.
+//! Decides how a node brings another node's copy of the binlog archive up to date.
+//!
+//! Two copies of the same binlog file differ only in their length, so the other node reports just its newest
+//! file and that file's length.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -7,24 +10,24 @@ use super::file::{ArchiveFile, ArchivePlace};
 use super::listing::Listing;
 use crate::time::Micros;
 
-/// A node that has not asked for so long is not waited for.
+/// Readers no longer wait for a node that has not asked for more data for this long.
 const KEEPS_UP_US: u64 = 2_500_000;
 
-/// What the other node is to do.
+/// What the copying node must do next.
 #[derive(Debug, PartialEq, Eq)]
 pub enum ArchiveStep<'a> {
     /// Add these bytes to its newest file.
     Append(Range<u64>),
-    /// Begin this file, with so many bytes to come.
+    /// Start this file, which currently has the given length in bytes.
     Begin(&'a ArchiveFile, u64),
-    /// Drop its newest file: the history here went another way.
+    /// Delete its newest file, because that file is not part of this node's history.
     Drop,
-    /// It has all, or more.
+    /// Do nothing, because it has everything that this node has.
     Rest,
 }
 
 impl Listing {
-    /// `newest`: the other's newest file, and how many bytes it has of it.
+    /// Returns the copying node's next step. `newest` is that node's newest file and its length in bytes.
     pub fn step_for(&self, newest: Option<(&ArchiveFile, u64)>) -> ArchiveStep<'_> {
         let later = newest.map_or(&self.files[..], |(file, _)| self.behind(file.number));
         if let Some((file, length)) = newest {
@@ -39,12 +42,14 @@ impl Listing {
     }
 }
 
-/// How far the nodes are that copy from this one. One counts from when it was given all: a new one holds nobody up.
+/// The progress of the nodes that copy this node's archive. A node counts only once it has caught up, so that
+/// a new node does not delay readers.
 #[derive(Debug, Clone, Default)]
 pub struct ArchiveCopies(BTreeMap<String, (ArchivePlace, Micros)>);
 
 impl ArchiveCopies {
-    /// A node that has everything up to `has` asks for more; `gets_all`: this answer brings it to the end.
+    /// Records a request from a node that has everything up to `has`. `gets_all` means that the reply brings
+    /// the node to the end of the archive.
     pub fn asked(&mut self, node: &str, has: ArchivePlace, gets_all: bool, now: Micros) {
         if gets_all || self.0.contains_key(node) {
             self.0.insert(node.to_owned(), (has, now));

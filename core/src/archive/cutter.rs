@@ -1,13 +1,13 @@
-//! Cuts a file's bytes, which come in pieces of any size, into events.
+//! Splits the bytes of a binlog file, which arrive in pieces of any size, into whole events.
 
 use crate::binlog::begin::FIRST_EVENT;
 use crate::binlog::event::{EventHeader, HEADER_BYTES};
 use crate::cursor::Malformed;
 
-/// The greatest `max_allowed_packet`, and a header's worth more.
+/// The largest `max_allowed_packet`, plus space for a header.
 const EVENT_BYTES_MAX: usize = (1 << 30) + (1 << 10);
 
-/// Holds what has come of one event.
+/// Splits a byte stream into events, and buffers the last event until it is complete.
 #[derive(Debug)]
 pub struct EventCutter {
     /// Where the next event begins.
@@ -16,7 +16,7 @@ pub struct EventCutter {
 }
 
 impl EventCutter {
-    /// An event begins there.
+    /// Starts at a file position where an event begins.
     pub fn at(position: u64) -> EventCutter {
         EventCutter { position: position.max(FIRST_EVENT), begun: Vec::new() }
     }
@@ -26,15 +26,16 @@ impl EventCutter {
         self.position
     }
 
-    /// Where the next piece begins.
+    /// Returns the file position of the next byte to feed.
     pub fn fed(&self) -> u64 {
         self.position + self.begun.len() as u64
     }
 
-    /// Gives `each` the events that are whole with these bytes, and where they begin.
+    /// Calls `each` with the position and bytes of every event that these bytes complete.
     ///
     /// # Errors
-    /// Those of `each`, and a header that no event at that place can have. The cutter is of no use afterwards.
+    /// Fails if `each` fails, or if an event header is invalid at its position. The splitter cannot be used
+    /// after an error.
     pub fn feed<E: From<Malformed>>(
         &mut self,
         mut bytes: &[u8],
@@ -63,14 +64,14 @@ impl EventCutter {
         Ok(())
     }
 
-    /// Of the event that these bytes begin; None: its header is not whole.
+    /// Returns the size of the event at the start of `bytes`, or `None` if its header is incomplete.
     fn size(&self, bytes: &[u8]) -> Result<Option<usize>, Malformed> {
         let Ok(EventHeader { event_size, log_pos, .. }) = EventHeader::parse(bytes) else { return Ok(None) };
         let end = self.position + u64::from(event_size);
         if !(HEADER_BYTES..=EVENT_BYTES_MAX).contains(&(event_size as usize)) {
             return Err(Malformed::Invalid { what: "the size of a binlog event", found: event_size.into() });
         }
-        // MariaDB 11.4 and later say nothing within a transaction.
+        // MariaDB 11.4 and later write an end position of 0 inside a transaction.
         if log_pos != 0 && log_pos != end as u32 {
             return Err(Malformed::Invalid {
                 what: "the end position of a binlog event",

@@ -1,8 +1,9 @@
-//! Files of the archive, and their names.
+//! Describes one file of the binlog archive, and defines how archived files are named.
 //!
-//! The files of an instance's first server have that server's names. Those of a later one have the server's number and
-//! a million for each epoch behind the first: numbers rise, as clients compare them, and nodes that never heard of each
-//! other still give no name to two different files.
+//! The files of an instance's first server keep that server's names. For a later server, one million is added
+//! to the file number for each epoch after the first. The numbers therefore always increase, which clients
+//! rely on, and nodes never give the same name to two different files, even if they have never been in
+//! contact.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,27 +15,28 @@ use crate::gtid::GtidState;
 pub const MAGIC: [u8; 4] = *b"\xfebin";
 const FILES_AN_EPOCH: u32 = 1_000_000;
 
-/// A place between two events.
+/// A position between two events in the archive.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ArchivePlace {
-    /// Of the file, in the archive.
+    /// The file's number in the archive.
     pub number: u32,
-    /// In bytes.
+    /// The byte offset in the file.
     pub position: u64,
 }
 
-/// What clients ask a source before a dump: kept, so that they are answered while it is down.
+/// The server variables that clients query before a binlog dump. They are stored so that Weft can reply while
+/// the server is down.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerFacts {
     pub server_id: u32,
     pub flavour: Flavour,
-    /// As `VERSION()` says it.
+    /// The result of `VERSION()`.
     pub version: String,
     pub binlog_checksum: String,
-    /// MySQL's; empty on MariaDB.
+    /// This is empty on MariaDB.
     pub server_uuid: String,
     pub gtid_mode: String,
-    /// MariaDB's.
+    /// Only MariaDB has this variable.
     pub gtid_domain_id: u32,
 }
 
@@ -45,24 +47,26 @@ impl ServerFacts {
     }
 }
 
-/// All about a file but its bytes. It never changes.
+/// The metadata of an archived file. It never changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ArchiveFile {
     pub number: u32,
-    /// Of its name in the archive: the first server's.
+    /// The base of the file's name in the archive, which is the binlog base name of the first server.
     pub base: String,
-    /// Its name at the server.
+    /// The file's name at the server.
     pub log_name: String,
     /// When the server made it, in seconds since 1970.
     pub made_s: u32,
     pub server: ServerFacts,
-    /// Where the history before it ends; None: what came before is not known.
+    /// Where the history before this file ends, or `None` if that history is unknown.
     pub follows: Option<ArchivePlace>,
-    /// Where the history goes on in it: at its head, or behind a seam at the first new transaction.
+    /// The offset at which the history continues in this file. It is the first event, or the first new
+    /// transaction after a change of server.
     pub start: u64,
-    /// All before `start`.
+    /// The GTIDs of all transactions before `start`.
     pub before: GtidState,
-    /// Behind a seam: what the history had by then. The server has these too, and not always before all new ones.
+    /// After a change of server, the GTIDs that the archive already had. The new server's binlog contains
+    /// those transactions too, and not always before all new ones.
     pub had: Option<GtidState>,
     /// The [id of the instance](ArchiveFile::instance_server_id), where that is not the id of this file's server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -86,24 +90,25 @@ impl ArchiveFile {
         log_name(&self.base, self.number)
     }
 
-    /// Where the history goes on.
+    /// Returns the position at which the history continues in this file.
     pub fn beginning(&self) -> ArchivePlace {
         ArchivePlace { number: self.number, position: self.start }
     }
 
-    /// What the archive adds to the numbers of this server's files.
+    /// Returns the offset that the archive adds to the numbers of this server's files.
     pub fn shift(&self) -> u32 {
         split_log_name(&self.log_name).map_or(0, |(_, index)| self.number.saturating_sub(index))
     }
 
-    /// What the archive calls another file of this server; None: that is no name of a binlog file.
+    /// Returns the archive's name for another file of this server, or `None` if `at_server` is not a binlog
+    /// file name.
     pub fn rename(&self, at_server: &str) -> Option<String> {
         let (_, index) = split_log_name(at_server)?;
         Some(log_name(&self.base, index.checked_add(self.shift())?))
     }
 }
 
-/// What is added to the numbers of a server that capture began to read in this epoch.
+/// Returns the offset for the file numbers of a server that capture began to read in this epoch.
 pub fn shift_of_epoch(epoch: u32) -> u32 {
     epoch.saturating_sub(1).saturating_mul(FILES_AN_EPOCH)
 }

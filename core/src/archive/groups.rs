@@ -1,4 +1,5 @@
-//! Where transactions begin and end among the events of a file, which still have their checksums.
+//! Finds the boundaries of transactions (event groups) in a binlog file whose events still have their
+//! checksums.
 
 use crate::binlog::event::{self, CHECKSUM_BYTES, EventHeader, EventType};
 use crate::binlog::format::{Checksum, EventError, Format};
@@ -9,12 +10,13 @@ use crate::cursor::Malformed;
 use crate::flavour::Flavour;
 use crate::gtid::{Gtid, GtidPosition, GtidSet, GtidState};
 
-/// What an event is to the transactions around it.
+/// The role of an event in its transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum GroupPart {
-    /// Of none.
+    /// The event belongs to no transaction.
     Outside,
-    /// Its GTID event; None: MySQL gave it no GTID. Whatever was open before has ended.
+    /// The GTID event, which also ends any transaction that was still open. The GTID is `None` for an
+    /// anonymous transaction of MySQL.
     First(Option<Gtid>),
     Inside,
     Last,
@@ -23,12 +25,12 @@ pub enum GroupPart {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum OpenGroup {
     None,
-    /// The next statement ends it, or on MySQL may begin a transaction.
+    /// The next statement ends the group. On MySQL, it may begin a transaction instead.
     Statement,
     Transaction,
 }
 
-/// Follows the events of one file.
+/// Tracks the open transaction while the events of one file are read in order.
 #[derive(Debug, Clone)]
 pub struct GroupTracker {
     format: Format,
@@ -36,7 +38,7 @@ pub struct GroupTracker {
 }
 
 impl GroupTracker {
-    /// Between two transactions of a file with this format.
+    /// Starts between two transactions of a file with this format.
     pub fn new(format: Format) -> GroupTracker {
         GroupTracker { format, open: OpenGroup::None }
     }
@@ -50,7 +52,7 @@ impl GroupTracker {
         self.open == OpenGroup::None
     }
 
-    /// The event without its checksum; its header still counts that.
+    /// Returns the event without its checksum. The size in the header still includes the checksum.
     pub fn content<'a>(&self, event: &'a [u8]) -> &'a [u8] {
         let behind = if self.format.checksum == Checksum::Crc32 { CHECKSUM_BYTES } else { 0 };
         &event[..event.len().saturating_sub(behind)]
@@ -89,7 +91,8 @@ impl GroupTracker {
         Ok(part)
     }
 
-    /// The last is how MySQL logs `CREATE TABLE … SELECT`.
+    /// Returns whether the statement begins a transaction. MySQL logs `CREATE TABLE … SELECT` with `START
+    /// TRANSACTION` at the end.
     fn begins(&self, query: &[u8]) -> Result<bool, Malformed> {
         let text = statement_bytes(query, &self.format)?;
         let begins =
@@ -104,10 +107,10 @@ impl GroupTracker {
             || text.starts_with(b"XA ROLLBACK"))
     }
 
-    /// What the binlog held before this file, if the event is the one that says so.
+    /// Returns the GTIDs that precede this file, if the event is a `Gtid_list` or `Previous_gtids` event.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// The event cannot be read.
     pub fn listed(&self, event: &[u8]) -> Result<Option<GtidState>, Malformed> {
         Ok(match EventHeader::parse(event)?.kind {
             EventType::GtidList => Some(gtid_list(self.content(event))?.into_iter().collect()),

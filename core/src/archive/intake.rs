@@ -1,4 +1,7 @@
-//! Makes files again of what a server's dump sends: drops what the dump made up, and fills in what it left out.
+//! Rebuilds a server's binlog files from the events of a binlog dump, for the archive.
+//!
+//! It drops the artificial events that the dump adds, and inserts a filler for the one event that the dump
+//! omits.
 
 use super::file::{ArchiveFile, MAGIC};
 use super::groups::{GroupPart, GroupTracker};
@@ -9,10 +12,10 @@ use crate::binlog::group::Rotate;
 use crate::cursor::Malformed;
 use crate::gtid::GtidState;
 
-/// A dump leaves out one small event, in the head of an encrypted file.
+/// The possible sizes of the one event that a dump omits, at the start of an encrypted file.
 const HOLE_BYTES: std::ops::Range<u32> = (HEADER_BYTES + CHECKSUM_BYTES) as u32..1 << 10;
 
-/// Why a dump cannot be kept.
+/// Why a binlog dump cannot be archived.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum IntakeError {
     #[error(transparent)]
@@ -40,22 +43,22 @@ pub struct FileHead {
     pub bytes: Vec<u8>,
 }
 
-/// Takes the events of one dump.
+/// Turns the events of one binlog dump into the bytes of files.
 #[derive(Debug, Default)]
 pub struct ArchiveIntake {
     log_name: String,
-    /// Where the dump is in that file.
+    /// The dump's position in the current file.
     position: u64,
-    /// So much of it is in the archive already.
+    /// How many bytes of the current file are already archived.
     kept: u64,
     made_s: u32,
     tracker: Option<GroupTracker>,
-    /// Of a new file, while it is gathered.
+    /// The head of a new file, while its events are being collected.
     head: Vec<u8>,
 }
 
 impl ArchiveIntake {
-    /// For a dump that begins in this file, of which so many bytes are kept, or before them.
+    /// Resumes a file of which `kept` bytes are archived. The dump may start at or before that position.
     pub fn behind(file: &ArchiveFile, kept: u64) -> ArchiveIntake {
         ArchiveIntake {
             log_name: file.log_name.clone(),
@@ -65,15 +68,17 @@ impl ArchiveIntake {
         }
     }
 
-    /// Whether the format of the file that the dump is in has come, and with it when that was made.
+    /// Returns whether the current file's format description event, which has the file's creation time, has
+    /// arrived.
     pub fn knows_format(&self) -> bool {
         self.tracker.is_some()
     }
 
-    /// Adds to `more` what the event adds to the newest file; or gives the head of the next one, which comes behind `more`.
+    /// Appends to `more` the bytes that the event adds to the newest file. If the event completes the head of
+    /// the next file, returns that head, which comes after the bytes in `more`.
     ///
     /// # Errors
-    /// The dump is of no use from here on.
+    /// The rest of the dump cannot be used.
     pub fn take(&mut self, event: &[u8], more: &mut Vec<u8>) -> Result<Option<FileHead>, IntakeError> {
         let header = EventHeader::parse(event)?;
         match header.kind {
@@ -92,7 +97,7 @@ impl ArchiveIntake {
                     return Ok(None);
                 }
             }
-            // It comes with the format, wherever the dump begins.
+            // The server sends this event with the format description, wherever the dump starts.
             EventType::StartEncryption if self.kept > 0 && u64::from(header.log_pos) <= self.position => {
                 return Ok(None);
             }
@@ -122,7 +127,7 @@ impl ArchiveIntake {
         (self.position, self.tracker) = (position, None);
     }
 
-    /// An event that readers ignore, as long as what was left out before this one.
+    /// Returns an ignorable event that fills the gap before `next`, or no bytes if there is no gap.
     fn filler(&self, next: EventHeader) -> Result<Vec<u8>, IntakeError> {
         let hole = next.log_pos.wrapping_sub((self.position + u64::from(next.event_size)) as u32);
         if next.log_pos == 0 || hole == 0 {
@@ -139,7 +144,8 @@ impl ArchiveIntake {
     }
 }
 
-/// It comes before the format that would say whether it has a checksum.
+/// Parses an artificial rotate event. It precedes the format description, so it is not yet known whether it
+/// has a checksum.
 fn made_up_rotation(event: &[u8]) -> Result<Rotate, Malformed> {
     let behind = if verify_checksum(event).is_ok() { CHECKSUM_BYTES } else { 0 };
     Rotate::parse(&event[..event.len() - behind])
@@ -153,7 +159,7 @@ pub struct FirstSent {
 }
 
 impl FirstSent {
-    /// Its file and where it begins, once this is its first event.
+    /// Returns the transaction's file name and start position, if this event is its first.
     ///
     /// # Errors
     /// The event cannot be read.

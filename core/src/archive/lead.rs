@@ -1,23 +1,25 @@
-//! How far the database is ahead of the archive.
+//! Measures how many bytes of binlog the database is ahead of the archive.
 //!
-//! A client that has all of the archive may still lack much, if the archive has stopped growing.
+//! A client that has read the whole archive may still be far behind the database, if the archive has stopped
+//! growing.
 
 use super::file::ArchivePlace;
 use super::listing::Listing;
 use crate::binlog::resume::split_log_name;
 
-/// One measurement.
+/// One measurement of the archive's lag behind the database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DatabaseLead {
     /// Where the archive ended before the database was asked.
     pub from: ArchivePlace,
-    /// What the database had after that place.
+    /// How many bytes of binlog the database had after that position.
     pub bytes: u64,
 }
 
 impl DatabaseLead {
-    /// `listing` is from before the server of its newest file was asked for `files`, which are names and sizes and may
-    /// leave out older ones. None: the archive's end is not in that binlog, so that the two cannot be compared.
+    /// Compares `listing` with the names and sizes of the server's `files`, which may omit older files. The
+    /// listing must be taken before the server of its newest file is queried. Returns `None` if the archive's
+    /// end is not in that server's binlog.
     pub fn measure(listing: &Listing, files: &[(String, u64)]) -> Option<DatabaseLead> {
         let (newest, from) = (listing.newest()?, listing.end()?);
         let index = |name: &str| split_log_name(name).map(|(_, index)| index);

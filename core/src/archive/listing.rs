@@ -1,7 +1,7 @@
-//! The files of an archive, and the one history that leads through them.
+//! Lists the files of a binlog archive, and tells a reader how to follow the history through them.
 //!
-//! Each file says where the history before it ends. That need not be the end of the file before it: what a promoted replica
-//! never had stays on the disk, and is no part of the history.
+//! Each file records where the history before it ends. That is not always the end of the previous file.
+//! Transactions that a promoted replica never received stay on disk, but are not part of the history.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,22 +12,23 @@ use crate::gtid::GtidState;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListedFile {
     pub file: ArchiveFile,
-    /// In bytes; of the newest one, up to its last whole transaction.
+    /// The length in bytes. For the newest file, it counts only complete transactions.
     pub length: u64,
 }
 
-/// An archive at one moment.
+/// A snapshot of an archive's files and state.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Listing {
-    /// By rising numbers.
+    /// The files in ascending order of their numbers.
     pub files: Vec<ListedFile>,
-    /// At its end.
+    /// The GTID state at the end of the archive.
     pub gtids: GtidState,
-    /// Of its last transaction, in seconds since 1970.
+    /// The time of the last transaction, in seconds since 1970.
     pub time_s: u32,
-    /// The primary lacks what comes behind this: no client gets it.
+    /// The current primary lacks everything after this position, so clients are not sent it.
     pub parted: Option<ArchivePlace>,
-    /// A second node has everything up to here; None: none keeps up, or this is the second.
+    /// A second node has everything up to this position. It is `None` if no other node keeps up, or if this
+    /// node is the one that copies.
     pub shared: Option<ArchivePlace>,
 }
 
@@ -36,22 +37,23 @@ pub struct Listing {
 pub enum ReaderBound {
     /// To the archive's end.
     All,
-    /// Not into what the primary lacks.
+    /// Stop before transactions that the primary lacks.
     Primary,
-    /// Nor into what this node alone has. Should it die with the primary, a position there would say nothing to any other.
+    /// Also stop before transactions that only this node has. If this node failed together with the primary,
+    /// no other node would recognize a position among them.
     Shared,
 }
 
 /// What a reader does next.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Onward<'a> {
-    /// Reads its file up to here.
+    /// Read the current file up to this offset.
     Read(u64),
     Enter(&'a ArchiveFile),
     Wait,
-    /// What followed was given up, or never archived.
+    /// The next part of the history was purged or never archived.
     Missing,
-    /// It has read what the history does not have.
+    /// The reader has read transactions that are no longer part of the history.
     Astray,
 }
 
@@ -69,12 +71,13 @@ impl Listing {
         Some(&self.files[index])
     }
 
-    /// Those behind the file of this number.
+    /// Returns the files after the one with this number.
     pub fn behind(&self, number: u32) -> &[ListedFile] {
         &self.files[self.files.partition_point(|listed| listed.file.number <= number)..]
     }
 
-    /// The files of the unbroken history, the newest first, each with where the history ends in it.
+    /// Returns the files of the unbroken history, newest first, each with the offset at which the history
+    /// leaves it.
     pub fn history(&self) -> impl Iterator<Item = (&ArchiveFile, u64)> {
         let newest = self.files.last().map(|listed| (&listed.file, listed.length));
         std::iter::successors(newest, |(file, _)| {
@@ -84,7 +87,7 @@ impl Listing {
         })
     }
 
-    /// Bytes of the history behind a place.
+    /// Returns how many bytes of the history come after `place`.
     pub fn bytes_behind(&self, place: ArchivePlace) -> u64 {
         let left = |(file, end): (&ArchiveFile, u64)| {
             end.saturating_sub(if file.number == place.number { place.position } else { file.start })
@@ -121,7 +124,7 @@ impl Listing {
             (_, Some(length)) if later.is_empty() || length > at.position => (length, None),
             _ => return Onward::Missing,
         };
-        // A file that is entered has its first new transaction.
+        // A reader enters a file only once the file has its first new transaction.
         let is_open = |next: &&ListedFile| {
             next.length > next.file.start && bound.is_none_or(|bound| bound > next.file.beginning())
         };

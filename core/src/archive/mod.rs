@@ -1,16 +1,19 @@
-//! The archive: an instance's binlog files byte for byte, as one history over all its servers.
+//! The logic of the binlog archive, which is a byte-for-byte copy of an instance's binlog files.
 //!
-//! | file | what |
+//! The archive joins the files of all servers that have been the instance's primary into one history. The
+//! binlog server sends that history to replicas and other clients.
+//!
+//! | Module | Purpose |
 //! |---|---|
-//! | `file` | what is known of a file, and its name |
-//! | `cutter` | bytes into events |
-//! | `groups` | events into transactions |
-//! | `scan` | how much of a file is whole transactions, and their GTIDs |
-//! | `intake` | a server's dump into files |
-//! | `listing` | all files, and which follows which |
-//! | `lead` | how far the database is ahead of them |
-//! | `seam` | how it goes on at another server, or behind a loss |
-//! | `copy` | what one node gives another of its archive |
+//! | `file` | The metadata and name of an archived file. |
+//! | `splitter` | Splits bytes into events. |
+//! | `groups` | Groups events into transactions. |
+//! | `scan` | Finds the last complete transaction of a file, and tracks its GTIDs. |
+//! | `intake` | Rebuilds files from a server's binlog dump. |
+//! | `listing` | Lists all files, and the order in which readers follow them. |
+//! | `lag` | Measures how far the database is ahead of the archive. |
+//! | `continuation` | Continues the archive at another server, or after a gap. |
+//! | `copy` | Copies the archive from one node to another. |
 
 pub mod copy;
 pub mod cutter;

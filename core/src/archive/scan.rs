@@ -1,4 +1,5 @@
-//! Reads a file as it grows: checks its events, and knows where its last whole transaction ends.
+//! Scans an archived binlog file as it grows. The scanner verifies checksums and tracks the end of the last
+//! complete transaction, which is as far as readers may read.
 
 use super::cutter::EventCutter;
 use super::file::{ArchiveFile, MAGIC};
@@ -9,13 +10,14 @@ use crate::binlog::format::{Checksum, EventError, Format, verify_checksum};
 use crate::cursor::Malformed;
 use crate::gtid::{Gtid, GtidState};
 
-/// How far a file may be given to readers.
+/// The end of the complete transactions in a file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct WholeEnd {
-    /// 0: not even its format is there. A rotation does not count: who has read it asks for a file that may never come.
+    /// The offset, or 0 if even the format description event is missing. It excludes a final rotate event,
+    /// because a client that has read that event asks for a file that may never exist.
     pub position: u64,
     pub gtids: GtidState,
-    /// Of the last transaction, in seconds since 1970; 0: there is none.
+    /// The time of the last transaction in seconds since 1970, or 0 if there is none.
     pub time_s: u32,
 }
 
@@ -24,14 +26,14 @@ pub struct WholeEnd {
 pub struct ScannedTransaction {
     pub gtid: Option<Gtid>,
     pub time_s: u32,
-    /// Where it ends.
+    /// The offset at which the transaction ends.
     pub end: u64,
 }
 
-/// Is fed a file from its first byte on.
+/// Scans one file, which must be fed from its first byte.
 #[derive(Debug)]
 pub struct FileScanner {
-    /// Of the magic bytes.
+    /// How many of the magic bytes have not been fed yet.
     magic_left: usize,
     cutter: EventCutter,
     groups: ScannedGroups,
@@ -42,10 +44,10 @@ struct ScannedGroups {
     start: u64,
     had: Option<GtidState>,
     tracker: Option<GroupTracker>,
-    /// With whether it is new to the history.
+    /// The open transaction, and whether it is new to the history.
     open: Option<(ScannedTransaction, bool)>,
     whole: WholeEnd,
-    /// A transaction was not let pass.
+    /// The caller's predicate has rejected a transaction, which ends the scan.
     is_ended: bool,
 }
 
@@ -61,12 +63,12 @@ impl FileScanner {
         &self.groups.whole
     }
 
-    /// Where the next piece begins.
+    /// Returns the file position of the next byte to feed.
     pub fn fed(&self) -> u64 {
         self.cutter.fed() - self.magic_left as u64
     }
 
-    /// Forgets what came behind the last whole transaction.
+    /// Discards everything after the last complete transaction.
     pub fn rewind(&mut self) {
         let position = self.groups.whole.position;
         self.magic_left = if position == 0 { MAGIC.len() } else { 0 };
@@ -77,15 +79,17 @@ impl FileScanner {
     }
 
     /// # Errors
-    /// The bytes are damaged. What was whole before them stands: [`rewind`](Self::rewind) goes back there.
+    /// The bytes are damaged. The complete transactions before them remain valid, and
+    /// [`rewind`](Self::rewind) returns to their end.
     pub fn feed(&mut self, bytes: &[u8]) -> Result<(), EventError> {
         self.feed_while(bytes, &mut |_| true).map(drop)
     }
 
-    /// The same up to the first new transaction that does not pass; false: that was met.
+    /// Like [`feed`](Self::feed), but stops before the first new transaction that `passes` rejects. Returns
+    /// `false` once that has happened.
     ///
     /// # Errors
-    /// As there.
+    /// The bytes are damaged.
     pub fn feed_while(
         &mut self,
         bytes: &[u8],
@@ -117,7 +121,7 @@ impl ScannedGroups {
             Some(tracker) => tracker,
             None => self.tracker.insert(GroupTracker::new(Format::parse(event)?)),
         };
-        // The server sets a flag in that one as it sends it.
+        // The server sets a flag in this event when it sends it, so the checksum does not match.
         if tracker.format().checksum == Checksum::Crc32 && header.kind != EventType::StartEncryption {
             verify_checksum(event)?;
         }

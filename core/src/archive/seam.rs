@@ -1,4 +1,5 @@
-//! How the archive goes on: in the next file, at another server, or behind what nobody has any more.
+//! Decides how the binlog archive continues: with the server's next file, at another server after a failover,
+//! or after a gap in the history.
 
 use super::file::{ArchiveFile, ArchivePlace, ServerFacts, shift_of_epoch};
 use super::intake::FileHead;
@@ -7,31 +8,32 @@ use crate::binlog::begin::FIRST_EVENT;
 use crate::binlog::resume::split_log_name;
 use crate::gtid::{GtidPosition, GtidState};
 
-/// What a file is to the history before it.
+/// How a new file connects to the history before it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Joint {
-    /// The server's next one, behind so many bytes of the newest.
+    /// It is the same server's next file, and follows `length` bytes of the newest archived file.
     Next { length: u64 },
-    /// The history ends at `ends` with `had`, and goes on at `start` of this file.
+    /// The history ends at `ends` with the GTIDs `had`, and continues at offset `start` of the new file.
     Seam { epoch: u32, ends: ArchivePlace, had: GtidState, start: u64 },
-    /// Nothing. `purged`: what MySQL has in none of its files.
+    /// It does not connect. `purged` has the GTIDs that are in none of MySQL's files any more.
     Gap { epoch: u32, purged: GtidPosition },
 }
 
-/// How the archive goes on at a server.
+/// How archiving resumes after connecting to a server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Onset {
-    /// In its newest file, at this position.
+    /// Continue the newest archived file at this position.
     Resume(ArchiveFile, u64),
-    /// The server has only so many bytes of that: it lost the rest.
+    /// The server has only this many bytes of the newest archived file, and has lost the rest.
     Shorter(ArchiveFile, u64),
-    /// It is another server, or has purged the file.
+    /// Continue by GTID, because this is another server or it has purged the file.
     ByGtids,
-    /// Nothing joins the two.
+    /// Start a new history, because nothing connects the archive to this server's binlog.
     Anew,
 }
 
-/// The file has no place in the archive: it has no number, or none above the newest's.
+/// A file cannot be added to the archive, because its name has no number or the number is not above the
+/// newest file's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the server's binlog file {0} does not follow the archived files, so its binlog was reset or it was \
@@ -40,7 +42,8 @@ pub enum Onset {
 pub struct OutOfOrder(pub String);
 
 impl Listing {
-    /// `files`: the server's with their sizes, the oldest first.
+    /// Decides how archiving resumes. `files` has the names and sizes of the server's binlog files, oldest
+    /// first.
     pub fn onset(&self, server: &ServerFacts, files: &[(String, u64)]) -> Onset {
         let Some((newest, end)) = self.history().next() else { return Onset::Anew };
         let index = |name: &str| split_log_name(name).map(|(_, index)| index);
@@ -56,10 +59,10 @@ impl Listing {
         }
     }
 
-    /// What the archive says of the file that it gets next.
+    /// Returns the metadata of the next file to archive.
     ///
     /// # Errors
-    /// See there.
+    /// See [`OutOfOrder`].
     pub fn join(
         &self,
         head: &FileHead,
@@ -105,8 +108,8 @@ impl Listing {
         })
     }
 
-    /// Where an archive begins, or begins again, among a server's files with their sizes: at the oldest from which on they
-    /// fit into so many bytes. None: all would come before what it has.
+    /// Chooses the server's file at which the archive starts or restarts. It is the oldest file from which
+    /// the rest fit into `room_bytes`. Returns `None` if no file would come after those already archived.
     pub fn first_to_take<'a>(
         &self,
         files: &'a [(String, u64)],

@@ -1,4 +1,4 @@
-//! Binlog files of MariaDB made by hand, for tests.
+//! Builds small MariaDB binlog files and archive listings for tests.
 
 use super::cutter::EventCutter;
 use super::file::{ArchiveFile, ArchivePlace, MAGIC, ServerFacts};
@@ -37,7 +37,7 @@ pub fn file(number: u32, before: &str) -> ArchiveFile {
     }
 }
 
-/// Of files by number, what they follow, and length.
+/// Builds a listing from each file's number, the position that it follows, and its length.
 pub fn listing(files: &[(u32, Option<ArchivePlace>, u64)]) -> Listing {
     let listed =
         |&(number, follows, length)| ListedFile { file: ArchiveFile { follows, ..file(number, "") }, length };
@@ -80,7 +80,7 @@ impl TestLog {
         self.bytes.len() as u64
     }
 
-    /// Here and below: gives where the file ends then.
+    /// Appends an event. Like the methods below, it returns the new length of the file.
     fn add(&mut self, kind: EventType, server_id: u32, body: &[u8]) -> u64 {
         let log_pos = (self.bytes.len() + body.len() + 23) as u32;
         let header = EventHeader { timestamp: 1, kind, server_id, event_size: 0, log_pos, flags: 0 };
@@ -111,7 +111,7 @@ impl TestLog {
         self.add(EventType::Rotate, 1, &[&4u64.to_le_bytes(), to.as_bytes()].concat())
     }
 
-    /// With their places.
+    /// Returns the events from offset `from`, each with its offset.
     pub fn events(&self, from: u64) -> Vec<(u64, Vec<u8>)> {
         let mut events = Vec::new();
         let keep = |at, event: &[u8]| {
@@ -122,7 +122,7 @@ impl TestLog {
         events
     }
 
-    /// As a server sends it under the name `binlog.000001`.
+    /// Returns the events that a server would send in a dump of this file, named `binlog.000001`.
     pub fn dump(&self, from: u64) -> Vec<Vec<u8>> {
         let format = self.events(4).into_iter().take(usize::from(from > 4));
         let events = format.chain(self.events(from)).map(|(_, event)| event);

@@ -1,4 +1,4 @@
-//! Events in the words of `SHOW BINLOG EVENTS`.
+//! Formats binlog events as the columns of `SHOW BINLOG EVENTS`, for the binlog server.
 
 use crate::archive::file::ArchiveFile;
 use crate::archive::groups::GroupTracker;
@@ -65,7 +65,8 @@ pub fn type_name(kind: EventType, flavour: Flavour) -> &'static str {
     }
 }
 
-/// The column `Info`, of an event of this file; None: there is nothing to say of its type, or it cannot be read.
+/// Returns the column `Info` for an event of this file, or `None` if its type has no description or it cannot
+/// be read.
 pub fn info(event: &[u8], tracker: &GroupTracker, file: &ArchiveFile) -> Option<String> {
     use EventType as Kind;
     let (header, event, format) = (EventHeader::parse(event).ok()?, tracker.content(event), tracker.format());

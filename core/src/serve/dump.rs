@@ -1,4 +1,8 @@
-//! One client's dump: the events of files go in, and what a server would send comes out.
+//! The state of one client's binlog dump from the archive.
+//!
+//! It takes the events of archived files and produces what a database server would send. It skips
+//! transactions that the client already has, adds artificial events, and replaces events that the client does
+//! not support.
 
 use super::made_up::{EventMaker, format_again};
 use super::mariadb::{DomainFilter, DomainVerdict};
@@ -14,9 +18,9 @@ use crate::binlog::group::{GtidEvent, Rotate};
 use crate::flavour::Flavour;
 use crate::gtid::{Gtid, GtidSet, GtidState};
 
-/// Of MariaDB's events that were logged under `skip_replication`.
+/// The flag of MariaDB's events that were logged under `skip_replication`.
 const FLAG_MARKED: u16 = 0x8000;
-/// `@mariadb_slave_capability` of who takes annotations, holes and checkpoints.
+/// The values of `@mariadb_slave_capability` from which a client supports annotations, holes and checkpoints.
 const TAKES_ANNOTATIONS: u8 = 1;
 const TAKES_HOLES: u8 = 2;
 const TAKES_CHECKPOINTS: u8 = 3;
@@ -24,7 +28,7 @@ const TAKES_CHECKPOINTS: u8 = 3;
 #[derive(Debug)]
 enum GtidFilter {
     None,
-    /// With whether it has anything of the first file.
+    /// The client's GTIDs, and whether it has any transaction of the first file.
     MySql(GtidSet, bool),
     MariaDb(Box<DomainFilter>),
 }
@@ -35,26 +39,29 @@ pub struct ServedDump {
     filter: GtidFilter,
     maker: EventMaker,
     file: ArchiveFile,
-    /// Behind the last event that was read.
+    /// The offset after the last event that was read.
     position: u64,
-    /// Where the client takes itself to be since a rotation that was sent.
+    /// The file named by the last rotate event that was sent, which the client now takes as its current file.
     rotated_to: Option<String>,
     tracker: Option<GroupTracker>,
-    /// A seam was crossed, or the dump began behind one: who begins before it reads the server's files as they are.
+    /// Skip the transactions that the archive already had before a change of server. This is false for a
+    /// client that starts before the file's `start`, which reads the server's files unchanged.
     leaves_had_out: bool,
-    /// Of the open transaction.
+    /// The decision for the open transaction.
     verdict: DomainVerdict,
-    /// Where that began: a client must not come back within one that is left out.
+    /// The start of the open transaction. Heartbeats report it while the transaction is skipped, so that the
+    /// client never resumes inside it.
     opened_at: u64,
-    /// Something was left out since the last event that was sent.
+    /// Something was skipped since the last event that was sent.
     has_skipped: bool,
-    /// The client named the position, and no event was read there yet.
+    /// No event has been read yet at the position that the client named, so that position may be invalid.
     is_unproved: bool,
     time_s: u32,
 }
 
 impl ServedDump {
-    /// Of a dump that begins at this place, in an archive that ends with these GTIDs. [`enter`](Self::enter) comes next.
+    /// Creates a dump that starts at `position` in `file`. `end` is the GTID state at the archive's end. Call
+    /// [`enter`](Self::enter) next.
     pub fn new(terms: DumpTerms, file: &ArchiveFile, position: u64, end: &GtidState) -> ServedDump {
         let filter = match terms.gtids.clone() {
             ClientGtids::None => GtidFilter::None,
@@ -94,7 +101,7 @@ impl ServedDump {
         &self.file
     }
 
-    /// Of the last transaction that was read, in seconds since 1970.
+    /// Returns the time of the last transaction that was read, in seconds since 1970.
     pub fn time_s(&self) -> u32 {
         self.time_s
     }
@@ -105,7 +112,8 @@ impl ServedDump {
             && self.tracker.as_ref().is_some_and(GroupTracker::is_between)
     }
 
-    /// Whether the client had all before the history that the archive has now, by its GTIDs: then a gap takes nothing from it.
+    /// Returns whether the client's GTIDs cover everything before the archive's current history. A gap in the
+    /// archive then loses nothing for the client.
     pub fn could_begin_in(&self, listing: &Listing) -> bool {
         self.terms.file.is_empty()
             && self.terms.gtids != ClientGtids::None
@@ -116,10 +124,11 @@ impl ServedDump {
         if self.terms.as_at_server { self.file.log_name.clone() } else { self.file.name() }
     }
 
-    /// Begins to read a file, whose first event is `format`, at a position. Gives where its next event begins.
+    /// Starts to read a file at `position`. `format` is the file's first event. Returns the offset of the
+    /// next event to read.
     ///
     /// # Errors
-    /// Here and below: the dump ends with it.
+    /// Any error ends the dump.
     pub fn enter(
         &mut self,
         file: &ArchiveFile,
@@ -152,10 +161,10 @@ impl ServedDump {
         Ok(self.position)
     }
 
-    /// Takes the next event of the file.
+    /// Processes the next event of the file.
     ///
     /// # Errors
-    /// As above.
+    /// Any error ends the dump.
     pub fn event(&mut self, event: &[u8], out: &mut Events) -> Result<(), DumpError> {
         if self.is_done() {
             return Ok(());
@@ -191,7 +200,8 @@ impl ServedDump {
         Ok(())
     }
 
-    /// MySQL's replicas count the bytes that they get, and learn of those that were left out by a heartbeat.
+    /// Sends a heartbeat if events were skipped. MySQL's replicas count the bytes that they receive, and
+    /// learn of skipped bytes from a heartbeat.
     pub fn caught_up(&mut self, out: &mut Events) {
         if std::mem::take(&mut self.has_skipped) && self.maker.flavour == Flavour::MySql {
             self.heartbeat(out);
@@ -219,13 +229,13 @@ impl ServedDump {
             (Some(Gtid::MySql(gtid)), GtidFilter::MySql(set, _)) if set.contains_gtid(gtid) => {
                 DomainVerdict::Skip
             }
-            // With a file's name, the command only serves for a position of 64 bits.
+            // A client that names a file uses the GTID command only for its 64-bit position.
             (None, GtidFilter::MySql(..)) if self.terms.file.is_empty() => return Err(DumpError::Anonymous),
             _ => DomainVerdict::Send,
         })
     }
 
-    /// As it is, or as what the client can take.
+    /// Sends the event, or a substitute if the client does not support it.
     fn send(&mut self, header: EventHeader, event: &[u8], out: &mut Events) -> Result<(), DumpError> {
         let DumpTerms { capability, annotations, skips_marked, as_at_server, .. } = self.terms;
         let content = self.tracker.as_ref().expect("a file was entered").content(event);

@@ -1,4 +1,4 @@
-//! Dumps of files that were made by hand. Tests on real servers hold them against those of the servers.
+//! Tests binlog dumps of hand-built files. The tests on real servers compare dumps with the servers' own.
 
 use proptest::prelude::*;
 
@@ -62,7 +62,7 @@ fn header(event: &[u8]) -> EventHeader {
     EventHeader::parse(event).expect("it has one")
 }
 
-/// The transactions of a dump, each with the file and position that its client has behind it.
+/// Returns the transactions of a dump, each with the client's file and position after it.
 fn transactions(events: &[Vec<u8>]) -> Vec<(Gtid, String, u64)> {
     let (mut all, mut name, mut open) = (Vec::new(), String::new(), None);
     for event in events {
@@ -94,7 +94,8 @@ fn sent(archive: &TestArchive, state: MariaDbState) -> Result<String, DumpError>
 }
 
 proptest! {
-    /// The replica committed the two domains in another order, and the archive had got to any point.
+    /// The promoted replica committed the two domains in another order, and the archive may have reached any
+    /// point.
     #[test]
     fn over_a_seam_every_client_gets_each_transaction_once_wherever_it_comes_back(
         domains in proptest::collection::vec(0u32..2, 1..12), order in proptest::collection::vec(any::<bool>(), 12),

@@ -1,4 +1,5 @@
-//! Where in the archive a dump begins.
+//! Finds the file and position in the archive at which a client's binlog dump starts, from the file name or
+//! the GTIDs that the client sent.
 
 use super::primary::PrimaryGtids;
 use super::terms::{ClientGtids, DumpError, DumpTerms, MariaDbState};
@@ -8,12 +9,12 @@ use crate::binlog::begin::FIRST_EVENT;
 use crate::binlog::resume::split_log_name;
 use crate::gtid::{Gtid, GtidSet, MariaDbGtid};
 
-/// Why a dump does not begin now.
+/// Why a dump cannot start now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NotFound {
-    /// The client has what this node has not got yet.
+    /// The client has transactions that this node has not archived yet.
     Ahead,
-    /// Or it never will: that is said if it stays so.
+    /// The client may be ahead, or may have diverged. This error is reported if the situation persists.
     Doubtful(DumpError),
     Never(DumpError),
 }
@@ -25,10 +26,10 @@ impl From<DumpError> for NotFound {
 }
 
 impl Listing {
-    /// The file and the position in it.
+    /// Returns the file and position at which the dump starts.
     ///
     /// # Errors
-    /// See there.
+    /// See [`NotFound`].
     pub fn find(&self, terms: &DumpTerms) -> Result<(&ArchiveFile, u64), NotFound> {
         let newest = self.newest().ok_or(NotFound::Ahead)?;
         let primary = terms.primary.clone().unwrap_or_default();
@@ -44,15 +45,15 @@ impl Listing {
         Ok((file, file.start))
     }
 
-    /// Of an archive that is not empty.
+    /// Returns the oldest file of the history. The archive must not be empty.
     fn oldest(&self) -> &ArchiveFile {
         self.history().last().expect("the history has the newest file").0
     }
 
-    /// The same for a file's name.
+    /// Like [`Listing::find`], for a file name and position.
     ///
     /// # Errors
-    /// See there.
+    /// See [`NotFound`].
     pub fn named(&self, name: &str, position: u64) -> Result<(&ArchiveFile, u64), NotFound> {
         let newest = self.newest().ok_or(NotFound::Ahead)?;
         let name = name.rsplit('/').next().unwrap_or(name);
@@ -66,7 +67,8 @@ impl Listing {
         }
     }
 
-    /// GTIDs of other servers that the archive lacks are none of its business, as at a server.
+    /// Finds the starting file for MySQL's GTID set. Like a server, it ignores GTIDs of other servers that
+    /// the archive lacks.
     fn behind_set(
         &self,
         set: &GtidSet,
@@ -89,7 +91,8 @@ impl Listing {
         })
     }
 
-    /// A domain that the client does not name is wanted from its beginning.
+    /// Finds the starting file for MariaDB's GTID state. A domain that the client does not name is sent from
+    /// its beginning.
     fn behind_state(&self, state: &MariaDbState, primary: &PrimaryGtids) -> Result<&ArchiveFile, NotFound> {
         let client = state.position.domains();
         let is_lacked = |gtid: &MariaDbGtid| !self.gtids.has(&Gtid::MariaDb(*gtid));
@@ -97,7 +100,7 @@ impl Listing {
             |gtid: &MariaDbGtid| state.ignores_duplicates || is_lacked(gtid) && primary.applied_last(gtid);
         for gtid in client.values().filter(|gtid| is_lacked(gtid) && !primary.applied_last(gtid)) {
             match self.gtids.position().domains().get(&gtid.domain) {
-                // It may have got more on another way.
+                // The client may have received more by another replication path.
                 Some(newest) if newest.sequence < gtid.sequence && state.ignores_duplicates => {}
                 Some(_) if state.is_past_its_end(gtid, &self.gtids) => {}
                 Some(newest) if newest.sequence < gtid.sequence => return Err(NotFound::Ahead),

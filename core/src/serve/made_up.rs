@@ -1,21 +1,22 @@
-//! Events that a dump sends and no file has.
+//! Builds the events that a binlog dump sends but no file contains, such as rotations, heartbeats and
+//! substitutes for events that a client does not support.
 
 use crate::binlog::event::{CHECKSUM_BYTES, EventHeader, EventType, FLAG_ARTIFICIAL, HEADER_BYTES};
 use crate::binlog::format::{Checksum, sealed};
 use crate::flavour::Flavour;
 use crate::gtid::GtidState;
 
-/// In a format description event's body.
+/// The range of the creation time in the body of a format description event.
 const CREATED: std::ops::Range<usize> = 52..56;
-/// In the count of a GTID list: `START SLAVE UNTIL` is there.
+/// The flag in the count of a GTID list that means that `START SLAVE UNTIL` has been reached.
 const UNTIL_REACHED: u32 = 1 << 28;
 const THREAD_SPECIFIC: u16 = 0x4;
 /// The statement needs no schema.
 const SUPPRESS_USE: u16 = 0x8;
-/// The post-header of a query event, and the zero behind its schema.
+/// The size of a query event's post-header, plus the zero byte after its schema.
 const EMPTY_QUERY_BYTES: usize = 14;
 
-/// Makes them in the name of a server.
+/// Builds artificial events with one server's id, flavour and checksum algorithm.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct EventMaker {
     pub server_id: u32,
@@ -33,7 +34,7 @@ impl EventMaker {
         )
     }
 
-    /// Says where the dump is.
+    /// Builds the rotate event that tells the client its current file and position.
     pub fn rotation(self, file: &str, position: u64) -> Vec<u8> {
         self.event(EventType::Rotate, 0, FLAG_ARTIFICIAL, &rotation_body(file, position))
     }
@@ -56,7 +57,7 @@ impl EventMaker {
         self.event(EventType::Heartbeat, position, 0, file.as_bytes())
     }
 
-    /// Tells a MariaDB replica where the dump is behind what was left out.
+    /// Builds the event that tells a MariaDB replica its position after skipped transactions.
     pub fn gtid_list(self, seen: &GtidState, position: u64, ends: bool) -> Vec<u8> {
         let count = seen.list().count() as u32 | if ends { UNTIL_REACHED } else { 0 };
         let mut body = count.to_le_bytes().to_vec();
@@ -64,28 +65,30 @@ impl EventMaker {
             body.extend([gtid.domain, gtid.server_id].iter().flat_map(|number| number.to_le_bytes()));
             body.extend(gtid.sequence.to_le_bytes());
         }
-        // Some readers take no event for shorter.
+        // Some readers reject a shorter event.
         body.resize(body.len().max(6), 0);
         self.event(EventType::GtidList, position, FLAG_ARTIFICIAL, &body)
     }
 
-    /// A file's own rotation, to another name.
+    /// Rebuilds a file's own rotate event with another file name.
     pub fn renamed(self, header: EventHeader, file: &str, position: u64) -> Vec<u8> {
         sealed(header, &rotation_body(file, position), self.checksum)
     }
 
-    /// `BEGIN` in the place of a GTID event with a body of this length, for who knows none.
+    /// Builds a `BEGIN` to replace a GTID event with a body of this length, for a client that does not
+    /// support GTIDs.
     pub fn begin(self, header: EventHeader, body_bytes: usize) -> Vec<u8> {
         let status = match body_bytes.saturating_sub(EMPTY_QUERY_BYTES + 5) {
             // An empty time zone.
             2 => vec![5, 0],
-            // A code that no reader knows, and at which each stops.
+            // An unknown status variable code, at which every reader stops parsing.
             bytes => vec![0xff; bytes],
         };
         self.query(header, &status, b"BEGIN")
     }
 
-    /// One of the same length that does nothing, for who counts bytes and knows no such event.
+    /// Builds a no-op event of the same length, for a client that counts bytes and does not support the
+    /// original event.
     pub fn dummy(self, header: EventHeader, body_bytes: usize) -> Vec<u8> {
         if let Some(room) = body_bytes.checked_sub(EMPTY_QUERY_BYTES).filter(|room| *room > 0) {
             let mut text = format!("# replaces an event of type {}", header.kind.code()).into_bytes();
@@ -116,8 +119,9 @@ fn any_session(header: EventHeader) -> u16 {
     header.flags & !THREAD_SPECIFIC | SUPPRESS_USE
 }
 
-/// A format description event for who has read behind it before: the server's start that it may tell of would end temporary
-/// tables. `is_aside`: the dump is elsewhere in the file.
+/// Rebuilds a format description event for a client that has already read past it. The creation time is
+/// cleared, because it signals a server restart and would drop temporary tables. `is_aside` means that the
+/// dump starts elsewhere in the file.
 pub(super) fn format_again(header: EventHeader, event: &[u8], checksum: Checksum, is_aside: bool) -> Vec<u8> {
     let mut body = event[HEADER_BYTES..].to_vec();
     body[CREATED].fill(0);

@@ -1,4 +1,4 @@
-//! Which transactions a client of MariaDB gets that asks by GTIDs.
+//! Decides which transactions the binlog server sends to a MariaDB client that requests a dump by GTID.
 
 use std::collections::BTreeMap;
 
@@ -6,29 +6,31 @@ use super::primary::PrimaryGtids;
 use super::terms::{DumpError, MariaDbState};
 use crate::gtid::{Gtid, GtidState, MariaDbGtid};
 
-/// Goes through the GTIDs of a dump. In each domain all is left out up to the client's own.
+/// Filters the transactions of a dump. In each domain, it skips everything up to and including the client's
+/// GTID.
 #[derive(Debug)]
 pub(super) struct DomainFilter {
     state: MariaDbState,
     primary: PrimaryGtids,
-    /// The client's GTIDs that are still to come, with whether the archive was known to have them.
+    /// The client's GTIDs that the dump has not reached yet, each with whether the archive was known to have
+    /// it.
     awaited: BTreeMap<u32, (MariaDbGtid, bool)>,
-    /// Those that it wants to stop at.
+    /// The GTIDs at which the client wants to stop.
     until: Option<BTreeMap<u32, MariaDbGtid>>,
     pub seen: GtidState,
 }
 
-/// What becomes of a transaction.
+/// Whether a transaction is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DomainVerdict {
     Send,
     Skip,
-    /// It is the last that the client has of its domain.
+    /// Skip it. It is the client's last transaction in its domain.
     Reached,
 }
 
 impl DomainFilter {
-    /// For a dump that begins behind `before`, of an archive that ends at `end`.
+    /// Creates a filter for a dump that starts after `before`, from an archive that ends at `end`.
     pub fn new(
         state: MariaDbState,
         primary: PrimaryGtids,
@@ -48,12 +50,12 @@ impl DomainFilter {
         DomainFilter { awaited, until, seen: GtidState::default(), state, primary }
     }
 
-    /// Whether the client has some of what is still to be read.
+    /// Returns whether the client already has some of the transactions that remain to be read.
     pub fn awaits(&self) -> bool {
         !self.awaited.is_empty()
     }
 
-    /// Whether it has got all that it asked for.
+    /// Returns whether the client has received everything that it asked for.
     pub fn is_done(&self) -> bool {
         self.until.as_ref().is_some_and(BTreeMap::is_empty)
     }

@@ -1,18 +1,20 @@
-//! The archive as a source of replicas and tools: what they say, and what they are sent.
+//! The logic of the binlog server, which lets replicas and tools read the binlog archive as if Weft were a
+//! MySQL or MariaDB source.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `request` | a client's packets |
-//! | `statement` | the statements that are not for the database |
-//! | `terms` | what a client wants of its dump |
-//! | `primary` | what the primary has without having logged it |
-//! | `find` | where that begins |
-//! | `made_up` | events that are in no file |
-//! | `mariadb`, `dump` | which events are sent, and as what |
-//! | `describe` | an event in words, for `SHOW BINLOG EVENTS` |
-//! | `recovery` | one binlog up to a point in time |
+//! | `request` | Parses a client's packets. |
+//! | `statement` | Parses the statements that Weft answers without the database. |
+//! | `options` | The options of a client's binlog dump. |
+//! | `primary` | The GTIDs that the primary has applied but not logged. |
+//! | `find` | Finds where a dump starts. |
+//! | `artificial` | Builds events that are in no file. |
+//! | `mariadb`, `dump` | Decide which events are sent, and in what form. |
+//! | `describe` | Formats events for `SHOW BINLOG EVENTS`. |
+//! | `recovery` | Builds one binlog for point-in-time recovery. |
 //!
-//! Sources: MySQL source documentation, "Replication Protocol"; MariaDB Knowledge Base, "Replication Protocol".
+//! Sources: MySQL source documentation, "Replication Protocol"; MariaDB Knowledge Base, "Replication
+//! Protocol".
 
 pub mod describe;
 pub mod dump;

@@ -1,6 +1,8 @@
-//! What the primary has that its binlog does not show: it was restored from a backup, or was a replica that did not log.
+//! The GTIDs that the primary has applied but that are not in its binlog. They exist if it was restored from
+//! a backup, or was a replica that did not log its changes.
 //!
-//! No event says so, and it may be told at any time. So it is asked when a dump begins.
+//! No binlog event records them, and they can be set at any time. The binlog server therefore queries them
+//! when a dump starts.
 
 use crate::archive::listing::Listing;
 use crate::flavour::Flavour;
@@ -10,12 +12,13 @@ use crate::gtid::{GtidPosition, GtidSet, MariaDbGtid, NotAGtid};
 pub struct PrimaryGtids {
     /// MariaDB's `gtid_slave_pos`, or MySQL's `gtid_purged`.
     unlogged: GtidPosition,
-    /// What MySQL's files have.
+    /// The GTIDs in MySQL's binlog files.
     logged: GtidSet,
 }
 
 impl PrimaryGtids {
-    /// Its answer is for [`parse`](Self::parse), whatever the session's character set and limit of rows.
+    /// Returns the query whose result [`parse`](Self::parse) reads. It works with any session character set
+    /// and row limit.
     pub fn query(flavour: Flavour) -> &'static str {
         match flavour {
             Flavour::MariaDb => "SELECT CAST(@@GLOBAL.gtid_slave_pos AS BINARY) LIMIT 1",
@@ -26,25 +29,26 @@ impl PrimaryGtids {
     }
 
     /// # Errors
-    /// It is no answer to that query.
+    /// The text is not a result of [`query`](Self::query).
     pub fn parse(answer: &str) -> Result<PrimaryGtids, NotAGtid> {
         let (unlogged, executed) = answer.split_once('/').unwrap_or((answer, ""));
         let (unlogged, executed) = (unlogged.parse::<GtidPosition>()?, executed.parse::<GtidPosition>()?);
         Ok(PrimaryGtids { logged: executed.beyond(&unlogged).set().clone(), unlogged })
     }
 
-    /// Whether MariaDB applied this one last in its domain. It lets a client go on from there, logged or not.
+    /// Returns whether this is the last GTID that MariaDB applied in its domain. MariaDB lets a client resume
+    /// there, whether it was logged or not.
     pub(super) fn applied_last(&self, gtid: &MariaDbGtid) -> bool {
         self.unlogged.domains().get(&gtid.domain) == Some(gtid)
     }
 
-    /// What MySQL has, and neither its files nor the archive.
+    /// Returns the GTIDs that MySQL has applied, but that are neither in its files nor in the archive.
     pub(super) fn lacked_by(&self, archive: &Listing) -> GtidSet {
         self.unlogged.beyond(archive.gtids.position()).set().clone()
     }
 
-    /// Whether the archive has got to MySQL's oldest file: what it lacks then will never come. Until then it may, from a node that
-    /// archived it before it was purged.
+    /// Returns whether the archive has reached MySQL's oldest file. What it lacks then will never arrive.
+    /// Until then, missing GTIDs may come from a node that archived them before they were purged.
     pub(super) fn is_reached_by(&self, archive: &Listing) -> bool {
         let mut to_come = self.logged.clone();
         to_come.subtract(archive.gtids.position().set());
@@ -53,7 +57,8 @@ impl PrimaryGtids {
 }
 
 impl Listing {
-    /// `gtid_purged` of the archive: what no dump of it has. None: it is empty.
+    /// Returns the archive's `gtid_purged`, which has the GTIDs that no dump can send. Returns `None` if the
+    /// archive is empty.
     pub fn purged(&self, primary: Option<&PrimaryGtids>) -> Option<GtidSet> {
         let mut purged = self.history().last()?.0.before.position().set().clone();
         purged.unite(&primary.map(|primary| primary.lacked_by(self)).unwrap_or_default());

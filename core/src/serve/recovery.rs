@@ -1,11 +1,12 @@
-//! One binlog of several files, which ends before a point in time: for `mariadb-binlog` and `mysqlbinlog` to replay.
+//! Joins archived files into one binlog that ends before a given time, for point-in-time recovery with
+//! `mariadb-binlog` or `mysqlbinlog`.
 
 use crate::archive::file::MAGIC;
 use crate::binlog::event::{EventHeader, EventType};
 use crate::binlog::events::Events;
 use crate::time::Micros;
 
-/// Takes the events of a dump. Its first file keeps its positions.
+/// Turns the events of a dump into one binlog file. The events of the first file keep their positions.
 #[derive(Debug)]
 pub struct RecoveryLog {
     until: Micros,
@@ -14,7 +15,7 @@ pub struct RecoveryLog {
 }
 
 impl RecoveryLog {
-    /// It ends before the first transaction of that second or a later one.
+    /// Creates a log that ends before the first transaction at or after `until`.
     pub fn until(until: Micros) -> RecoveryLog {
         RecoveryLog { until, has_begun: false, is_reached: false }
     }
@@ -23,7 +24,7 @@ impl RecoveryLog {
         self.is_reached
     }
 
-    /// The next bytes of it.
+    /// Returns the bytes that these events add to the log.
     pub fn take(&mut self, events: &Events) -> Vec<u8> {
         use EventType::*;
         let mut bytes =

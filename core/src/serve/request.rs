@@ -1,23 +1,23 @@
-//! What a client sends: its answer to the greeting, and commands.
+//! Parses the packets that a client sends to the binlog server: its handshake response and its commands.
 
 use crate::cursor::{Cursor, Malformed};
 use crate::gtid::GtidSet;
 
-/// Capabilities that change how the answer to the greeting is read.
+/// The capability flags that affect how the handshake response is parsed.
 const CONNECT_WITH_DB: u32 = 1 << 3;
 const PROTOCOL_41: u32 = 1 << 9;
 const SSL: u32 = 1 << 11;
 const PLUGIN_AUTH: u32 = 1 << 19;
 const LONG_PROOF: u32 = 1 << 21;
 
-/// The answer to the greeting.
+/// The client's handshake response.
 ///
-/// | bytes | field |
+/// | Bytes | Field |
 /// |---|---|
-/// | 4, 4, 1, 23 | capabilities, greatest packet, collation, nothing; a request for TLS ends here |
-/// | to a zero | user |
-/// | behind its length | proof of the password |
-/// | to a zero each | schema and plugin, by the capabilities |
+/// | 4, 4, 1, 23 | The capabilities, maximum packet size, collation and filler. A request for TLS ends here. |
+/// | zero-terminated | The user. |
+/// | length-prefixed | The authentication response. |
+/// | zero-terminated, each | The schema and the plugin, if the capabilities include them. |
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Greeted {
     WantsTls,
@@ -30,15 +30,15 @@ pub struct ClientLogin {
     pub collation: u8,
     pub user: String,
     pub proof: Vec<u8>,
-    /// Empty: none.
+    /// This is empty if the client names no schema.
     pub schema: Vec<u8>,
-    /// None: it does not say.
+    /// The authentication plugin, if the client names one.
     pub plugin: Option<String>,
 }
 
 impl Greeted {
     /// # Errors
-    /// It ends early, or is of the protocol before 4.1.
+    /// The packet is truncated, or uses a protocol older than 4.1.
     pub fn parse(packet: &[u8]) -> Result<Greeted, Malformed> {
         let mut cursor = Cursor::new(packet, "the handshake response");
         let capabilities = cursor.u32()?;
@@ -59,7 +59,7 @@ impl Greeted {
     }
 }
 
-/// Up to a zero, or to the end.
+/// Reads up to a zero byte, or to the end of the packet.
 fn to_zero<'a>(cursor: &mut Cursor<'a>) -> &'a [u8] {
     let rest = cursor.rest();
     let length = rest.iter().position(|byte| *byte == 0).unwrap_or(rest.len());
@@ -71,14 +71,14 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// What a database answers a command with.
+/// The form of the database's reply to a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReplyShape {
     Nothing,
     OnePacket,
-    /// Rows, or that it is done; several times over for a procedure.
+    /// A result set or an OK packet. A procedure returns several.
     Results,
-    /// Packets up to one that ends them.
+    /// A sequence of packets that ends with a terminating packet.
     List,
     /// The id of a statement, its parameters and its columns.
     Prepared,
@@ -90,38 +90,38 @@ pub enum ClientCommand<'a> {
     Ping,
     Query(&'a [u8]),
     Prepare(&'a [u8]),
-    /// As `KILL`.
+    /// `COM_PROCESS_KILL`, which acts like `KILL`.
     Kill(u32),
-    /// It forgets the session's variables.
+    /// `COM_RESET_CONNECTION`, which clears the session's variables.
     Reset,
-    /// A replica says where it is reached.
+    /// `COM_REGISTER_SLAVE`, with which a replica reports its address.
     Register {
         host: String,
         port: u16,
     },
     Dump(DumpCommand),
-    /// For the database.
+    /// A command that is forwarded to the database.
     Passed(ReplyShape),
-    /// One that changes the user or the options, or is for administrators, or none at all.
+    /// An unsupported command: it changes the user or the options, is for administrators, or is unknown.
     Unoffered,
 }
 
 /// `COM_BINLOG_DUMP` and `COM_BINLOG_DUMP_GTID`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DumpCommand {
-    /// Their meaning goes by the flavour.
+    /// The meaning of the flags depends on the flavour.
     pub flags: u16,
     pub server_id: u32,
-    /// Empty: none was named.
+    /// This is empty if the client names no file.
     pub file: String,
     pub position: u64,
-    /// What is not to be sent.
+    /// The GTIDs that the client already has.
     pub gtids: Option<GtidSet>,
 }
 
 impl ClientCommand<'_> {
     /// # Errors
-    /// It ends early.
+    /// The packet is truncated.
     pub fn parse(packet: &[u8]) -> Result<ClientCommand<'_>, Malformed> {
         let mut cursor = Cursor::new(packet, "a command");
         Ok(match cursor.u8()? {
@@ -143,13 +143,13 @@ impl ClientCommand<'_> {
             0x16 => ClientCommand::Prepare(cursor.rest()),
             0x1e => ClientCommand::Dump(by_gtids(cursor)?),
             0x1f => ClientCommand::Reset,
-            // Choose a schema; statistics; reset a statement.
+            // COM_INIT_DB, COM_STATISTICS and COM_STMT_RESET.
             0x02 | 0x09 | 0x1a => ClientCommand::Passed(ReplyShape::OnePacket),
-            // A table's columns; rows of a cursor.
+            // COM_FIELD_LIST and COM_STMT_FETCH.
             0x04 | 0x1c => ClientCommand::Passed(ReplyShape::List),
-            // Run a statement.
+            // COM_STMT_EXECUTE.
             0x17 => ClientCommand::Passed(ReplyShape::Results),
-            // Part of a long parameter; close a statement.
+            // COM_STMT_SEND_LONG_DATA and COM_STMT_CLOSE.
             0x18 | 0x19 => ClientCommand::Passed(ReplyShape::Nothing),
             _ => ClientCommand::Unoffered,
         })
@@ -158,7 +158,7 @@ impl ClientCommand<'_> {
 
 fn by_gtids(mut cursor: Cursor<'_>) -> Result<DumpCommand, Malformed> {
     let (flags, server_id, length) = (cursor.u16()?, cursor.u32()?, cursor.u32()?);
-    // Some send zeros for no name.
+    // Some clients send zero bytes in place of an empty name.
     let file = text(to_zero(&mut Cursor::new(cursor.take(length as usize)?, "a file name")));
     let position = cursor.u64()?;
     let length = if cursor.is_empty() { 0 } else { cursor.u32()? };

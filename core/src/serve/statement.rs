@@ -3,12 +3,13 @@
 
 use crate::binlog::sql::{SqlToken, SqlTokens, Words, placed_tokens};
 
-/// Longer ones bring data.
+/// A longer statement carries data, so it is not parsed.
 const OWN_BYTES_MAX: usize = 1 << 20;
-/// How the user variables begin that say something about a dump.
+/// The prefixes of the user variables that configure a dump.
 const DUMP_VARIABLES: [&str; 6] =
     ["master_", "source_", "slave_", "replica_", "mariadb_slave_", "rpl_semi_sync_"];
-/// Of a source. The last tells Weft from a database.
+/// The system variables of a source that Weft answers itself. The last one distinguishes Weft from a
+/// database.
 const SOURCE_VARIABLES: [&str; 7] = [
     "server_id",
     "server_uuid",
@@ -20,14 +21,14 @@ const SOURCE_VARIABLES: [&str; 7] = [
 ];
 const SEMI_SYNC: [&str; 2] = ["rpl_semi_sync_master_enabled", "rpl_semi_sync_source_enabled"];
 
-/// A value that needs no database. Names are in small letters.
+/// A value that Weft can compute without the database. Names are in lower case.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SourceValue {
     Null,
     Literal(String),
     DumpVariable(String),
     SourceVariable(&'static str),
-    /// It is off.
+    /// A semi-synchronous replication setting, which is always off.
     SemiSync(&'static str),
     Now,
     Version,
@@ -41,7 +42,7 @@ pub enum SourceValue {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClientStatement {
-    /// `others`: it sets more than variables of the dump.
+    /// `others` means that the statement also sets something other than the dump's variables.
     Set {
         assigned: Vec<(String, SourceValue)>,
         others: bool,
@@ -52,15 +53,15 @@ pub enum ClientStatement {
     ShowVariable(&'static str, SourceValue),
     ShowLogs,
     ShowEvents(EventsWanted),
-    /// Where the binlog ends.
+    /// `SHOW MASTER STATUS` or one of its synonyms.
     ShowStatus,
-    /// None: it names no session by its id.
+    /// The id is `None` if the statement does not name a session by its id.
     Kill(Option<u64>),
     Other,
 }
 
 impl ClientStatement {
-    /// Whether its answer has `gtid_purged`.
+    /// Returns whether the statement reads `gtid_purged`.
     pub fn asks_what_is_purged(&self) -> bool {
         let is_purged = |value: &SourceValue| *value == SourceValue::SourceVariable("gtid_purged");
         match self {
@@ -73,7 +74,7 @@ impl ClientStatement {
     }
 }
 
-/// Of `SHOW BINLOG EVENTS`.
+/// The arguments of `SHOW BINLOG EVENTS`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EventsWanted {
     pub file: Option<String>,
@@ -138,7 +139,7 @@ fn read_value(words: &mut Words<'_>) -> Option<SourceValue> {
         return dump_variable(&word).map(SourceValue::DumpVariable);
     }
     if word.bytes().all(|byte| byte.is_ascii_digit()) {
-        // Only the period of heartbeats comes with a fraction, of a nanosecond.
+        // Only the heartbeat period has a fraction, which is less than a nanosecond.
         let _ = words.accept_mark('.') && read_number(words).is_some();
         return Some(SourceValue::Literal(word));
     }
@@ -163,7 +164,7 @@ fn select(words: &mut Words<'_>) -> Option<ClientStatement> {
     let mut columns = Vec::new();
     loop {
         let start = *words;
-        // `SELECT 1` asks whether the database is there.
+        // `SELECT 1` checks whether the database is up, so it is forwarded.
         let value = read_value(words)
             .filter(|value| !matches!(value, SourceValue::Literal(_) | SourceValue::Null))?;
         let mut name = start.before(*words).text();

@@ -1,4 +1,5 @@
-//! What a client wants of its dump: by the command, and by the variables that it set before.
+//! The options of a client's binlog dump, which come from its dump command and the user variables that it set
+//! before, and the errors that end a dump.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,15 +11,15 @@ use crate::cursor::Malformed;
 use crate::flavour::Flavour;
 use crate::gtid::{Gtid, GtidPosition, GtidSet, GtidState, MariaDbGtid, NotAGtid};
 
-/// Both flavours: the dump ends where the binlog does.
+/// The flag, in both flavours, that ends the dump at the end of the binlog.
 const NON_BLOCK: u16 = 1;
-/// MariaDB: with annotations. MySQL: heartbeats of the second version.
+/// On MariaDB this flag requests annotations. On MySQL it requests version 2 heartbeats.
 const BY_FLAVOUR: u16 = 2;
-/// Of a client that knows MariaDB's GTIDs.
+/// The `@mariadb_slave_capability` of a client that supports MariaDB's GTIDs.
 pub(super) const KNOWS_GTIDS: u8 = 4;
 
-/// Why a dump cannot be given, however long its client waits: error 1236. Where clients look for the words of a server, these
-/// begin with them.
+/// A permanent failure of a dump, which the client gets as error 1236. Where clients match a server's error
+/// text, the message starts with that text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DumpError {
     #[error(
@@ -60,13 +61,13 @@ pub enum DumpError {
     Unreadable { file: String, position: u64, cause: EventError },
     #[error(transparent)]
     Gtids(#[from] NotAGtid),
-    /// Becomes `Unreadable` where its place is known.
+    /// This becomes `Unreadable` once the file and position are known.
     #[error(transparent)]
     Event(#[from] EventError),
 }
 
 impl DumpError {
-    /// Whether it may be wrong as long as the primary is not asked what it has without having logged it.
+    /// Returns whether the error may be wrong until the primary has been asked for its unlogged GTIDs.
     pub fn hangs_on_the_primary(&self) -> bool {
         matches!(self, DumpError::Diverged(_) | DumpError::Hole(_))
     }
@@ -81,13 +82,13 @@ impl From<Malformed> for DumpError {
 /// What a client has already.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClientGtids {
-    /// It goes by file and position.
+    /// The client uses a file and position instead.
     None,
     MySql(GtidSet),
     MariaDb(MariaDbState),
 }
 
-/// `@slave_connect_state`, and what goes with it.
+/// `@slave_connect_state` and the related variables.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MariaDbState {
     pub position: GtidPosition,
@@ -95,13 +96,13 @@ pub struct MariaDbState {
     /// Only sequences count, whichever server wrote them.
     pub ignores_duplicates: bool,
     pub until: Option<GtidPosition>,
-    /// Those of `until` are not sent themselves.
+    /// The transactions in `until` are not sent themselves.
     pub stops_before: bool,
 }
 
 impl MariaDbState {
-    /// Whether the client wants nothing of this GTID's domain: a server that lacks where it is, and has where it is to stop,
-    /// takes it for being past that.
+    /// Returns whether the client wants nothing of this GTID's domain. A server that lacks the client's GTID
+    /// but has its `UNTIL` position assumes that the client is past that position.
     pub(super) fn is_past_its_end(&self, gtid: &MariaDbGtid, archived: &GtidState) -> bool {
         let has = |gtid: &MariaDbGtid| archived.has(&Gtid::MariaDb(*gtid));
         let Some(newest) = archived.position().domains().get(&gtid.domain) else { return false };
@@ -113,32 +114,33 @@ impl MariaDbState {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DumpTerms {
-    /// Empty: the first, or the one that the GTIDs say.
+    /// If this is empty, the dump starts at the first file or where the GTIDs indicate.
     pub file: String,
     pub position: u64,
     pub gtids: ClientGtids,
-    /// None: the primary was not asked, or is down.
+    /// This is `None` if the primary was not asked, or is down.
     pub primary: Option<PrimaryGtids>,
-    /// It ends where the binlog does.
+    /// The dump ends at the end of the binlog instead of waiting for more.
     pub ends: bool,
-    /// Zero: no heartbeats.
+    /// The heartbeat period. Zero turns heartbeats off.
     pub heartbeat: Duration,
     pub heartbeat_v2: bool,
-    /// Of the first rotation; None: the client does not know of checksums.
+    /// The checksum algorithm of the first rotate event, or `None` if the client does not support checksums.
     pub checksum: Option<Checksum>,
-    /// `@mariadb_slave_capability`: from 1 on it can take annotations, from 2 holes, from 3 checkpoints, from 4 GTIDs.
+    /// `@mariadb_slave_capability`. A client supports annotations from 1, holes from 2, checkpoints from 3
+    /// and GTIDs from 4.
     pub capability: u8,
     pub annotations: bool,
-    /// It does not want what was logged under `skip_replication`.
+    /// The client does not want events that were logged under `skip_replication`.
     pub skips_marked: bool,
-    /// It expects two bytes before each event.
+    /// The client expects the two-byte semi-synchronous header before each event.
     pub is_semi_sync: bool,
-    /// Files go by the names and have the transactions that they have at their server.
+    /// Send the files with the names and transactions that they have at their server.
     pub as_at_server: bool,
 }
 
 impl DumpTerms {
-    /// Everything behind a place or some GTIDs, as it is.
+    /// Returns the options for an unfiltered dump from a position or after some GTIDs.
     pub fn all(file: String, position: u64, gtids: ClientGtids) -> DumpTerms {
         DumpTerms {
             file,
@@ -157,10 +159,10 @@ impl DumpTerms {
         }
     }
 
-    /// `variables`: by their names in small letters, without `@`.
+    /// `variables` are the session's user variables, by their names in lower case without `@`.
     ///
     /// # Errors
-    /// One of them should have GTIDs.
+    /// A variable that must hold GTIDs cannot be parsed.
     pub fn of(
         flavour: Flavour,
         command: DumpCommand,
