@@ -1,6 +1,7 @@
-//! The cascading foreign keys in the output of `SHOW CREATE TABLE`.
+//! Reads a table's cascading foreign keys from the output of `SHOW CREATE TABLE`.
 //!
-//! MariaDB hides their actions in `information_schema` from an account that can only read the table, but prints them here.
+//! MariaDB hides their actions in `information_schema` from an account that can only read the table, but
+//! `SHOW CREATE TABLE` prints them.
 
 use super::definition::{Element, PrintedTable};
 use crate::binlog::sql::{SqlToken, SqlTokens};
@@ -13,7 +14,7 @@ impl PrintedTable<'_> {
         self.all_foreign_keys(child).into_iter().filter(CascadeKey::acts).collect()
     }
 
-    /// The same with the keys that change no rows.
+    /// Returns all foreign keys, including those that change no rows.
     pub fn all_foreign_keys(&self, child: &TableName) -> Vec<CascadeKey> {
         let key = |element: Element<'_>| {
             let (first, place) = element.tokens.first()?;
@@ -23,7 +24,7 @@ impl PrintedTable<'_> {
     }
 }
 
-/// None: the constraint is not a foreign key.
+/// Returns `None` if the constraint is not a foreign key.
 fn read(constraint: &str, child: &TableName) -> Option<CascadeKey> {
     let mut tokens = SqlTokens::new(constraint);
     tokens.accept("CONSTRAINT");

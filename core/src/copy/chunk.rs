@@ -1,4 +1,5 @@
-//! Rows of one read, as they travel between nodes: archived with rkyv, then packed with zstd.
+//! A chunk is the set of rows that one `SELECT` of a table copy returns. Chunks are sent between nodes
+//! serialized with rkyv and compressed with zstd.
 
 use std::sync::Arc;
 
@@ -25,7 +26,8 @@ const LEVEL: i32 = -1;
     Archive, Serialize, Deserialize, serde::Serialize, serde::Deserialize, Debug, Clone, PartialEq, Eq,
 )]
 pub struct KeyCursor {
-    /// Names, types and collations of the key's columns. Under others rows are in another order, and the walk begins again.
+    /// The names, types and collations of the key's columns. If they change, the rows sort differently and
+    /// the table is read again from the start.
     pub order: String,
     /// As [`printed`](crate::binlog::pack::printed) gives them.
     pub values: Vec<Vec<u8>>,
@@ -42,7 +44,7 @@ impl KeyCursor {
     }
 }
 
-/// Most that a chunk has. A single row may have more bytes.
+/// The size limits of a chunk. A chunk of a single row may exceed the byte limit.
 #[derive(serde::Serialize, serde::Deserialize, Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ChunkSize {
     pub rows: u64,
@@ -50,8 +52,9 @@ pub struct ChunkSize {
 }
 
 impl ChunkSize {
-    /// Changes wait until the chunks before them are paid for, so one takes a twentieth of a second's limit. The mark that
-    /// names its keys must fit the target's packets.
+    /// Sizes a chunk at a twentieth of the rate limit per second, because changes wait until the rate limit
+    /// has let the chunks before them through. The mark that lists the chunk's keys must also fit into one
+    /// packet of the target.
     pub fn within(limit: RateLimit, batch_rows_max: u64, packet_bytes: u64) -> ChunkSize {
         let share = |limit: Option<u64>| limit.map_or(u64::MAX, |limit| limit / 20);
         ChunkSize {
@@ -60,7 +63,8 @@ impl ChunkSize {
         }
     }
 
-    /// Asks for no more rows than fit, if they are about as long as these: a read that is cut off costs its session.
+    /// Returns the size for the next chunk, assuming that its rows are about as long as those in `last`. It
+    /// avoids asking for more rows than fit, because aborting a read closes the connection.
     #[must_use]
     pub fn behind(self, last: &ChunkRows) -> ChunkSize {
         let fit = self.bytes * 3 / 4 * last.count / last.events.len().max(1) as u64;
@@ -68,14 +72,14 @@ impl ChunkSize {
     }
 }
 
-/// What one SELECT gave.
+/// The result of one `SELECT`.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq)]
 pub struct ChunkRows {
     pub table: TableVersion,
-    /// Canonical table map and write rows events; none without rows.
+    /// The rows as canonical table map and write rows events. It is empty if there are no rows.
     pub events: Vec<u8>,
     pub count: u64,
-    /// None: the table ends here.
+    /// Where the next chunk starts, or `None` at the end of the table.
     pub next: Option<KeyCursor>,
 }
 
@@ -84,7 +88,7 @@ pub struct Chunk {
     pub rows: ChunkRows,
     /// The source's format description event, canonical.
     pub format: Vec<u8>,
-    /// The read saw no change behind this.
+    /// The read saw no change after this SCN.
     pub high: Scn,
     pub read_at: Micros,
 }
@@ -95,7 +99,7 @@ impl Chunk {
         zstd::bulk::compress(&archive, LEVEL).expect("zstd packs any bytes")
     }
 
-    /// None: the bytes are something else.
+    /// Returns `None` if the bytes are not a valid chunk.
     pub fn unpack(packed: &[u8]) -> Option<Chunk> {
         let bytes = zstd::zstd_safe::get_frame_content_size(packed).ok()??;
         let mut archive = AlignedVec::<16>::new();
@@ -104,10 +108,10 @@ impl Chunk {
         rkyv::from_bytes::<Chunk, Rancor>(&archive).ok().filter(|chunk| chunk.rows.table.is_sound())
     }
 
-    /// As a transaction at `high` that inserts the rows.
+    /// Converts the chunk to a transaction at `high` that inserts the rows.
     ///
     /// # Errors
-    /// The events are not of the table.
+    /// The events do not match the table.
     pub fn into_delivery(self) -> Result<Delivery, ScanError> {
         let (table, events) = (Arc::new(self.rows.table), Bytes::from(self.rows.events));
         let format = Format::parse(&self.format)

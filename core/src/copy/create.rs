@@ -1,4 +1,5 @@
-//! The statement that creates a table at the target: the source's `SHOW CREATE TABLE`, with the target's names.
+//! Builds the `CREATE TABLE` statement for a table that the target of a copy lacks. It rewrites the source's
+//! `SHOW CREATE TABLE` with the names and masks of the channel's transforms.
 
 use super::definition::{Edit, Element, PrintedTable, begins_with};
 use crate::binlog::sql::{PlacedToken, SqlToken};
@@ -6,8 +7,8 @@ use crate::filter::transform::mask::Mask;
 use crate::filter::transform::{TableTransform, Transforms};
 use crate::tables::{TableName, quote};
 
-/// `table` is its name at the source. None: the definition cannot be read, or would do more than create an empty table.
-/// That happens only if a server prints a user's text without escaping it.
+/// `table` is the table's name at the source. Returns `None` if the definition cannot be read, or would do
+/// more than create an empty table. That happens only if a server prints a user's text without escaping it.
 pub fn create_statement(table: &TableName, definition: &str, transforms: &Transforms) -> Option<String> {
     let printed = PrintedTable::read(definition)?;
     let does_more =

@@ -1,7 +1,8 @@
-//! Column defaults that `SHOW CREATE TABLE` prints inexactly, and a definition with the exact ones.
+//! Corrects the column defaults that `SHOW CREATE TABLE` prints inexactly, so that a copied table gets the
+//! exact ones.
 //!
-//! Servers print a `FLOAT` with six digits. They print strings in utf8mb3, which turns emoji into `?`, damages binary
-//! strings, and merges characters that a character set such as cp932 has twice.
+//! Servers print a `FLOAT` with six digits. They print strings in utf8mb3, which turns emoji into `?`,
+//! damages binary strings, and merges characters that a character set such as cp932 has twice.
 
 use std::ops::Range;
 
@@ -21,12 +22,12 @@ pub struct InexactDefaults<'a> {
 struct PrintedDefault<'a> {
     column: &'a str,
     is_float: bool,
-    /// Of the literal, in the definition.
+    /// The byte range of the literal in the definition.
     place: Range<usize>,
 }
 
 impl<'a> InexactDefaults<'a> {
-    /// None: all defaults are printed exactly.
+    /// Returns `None` if all defaults are printed exactly.
     pub fn of(table: &'a PrintedTable<'a>) -> Option<InexactDefaults<'a>> {
         let defaults: Vec<_> = table.elements().filter_map(|element| inexact(table.text, element)).collect();
         (!defaults.is_empty()).then_some(InexactDefaults { table, defaults })

@@ -1,8 +1,9 @@
-//! The output of `SHOW CREATE TABLE`, read by tokens.
+//! Parses the output of `SHOW CREATE TABLE` into tokens, so that a copy can inspect and rewrite a table's
+//! definition.
 //!
-//! Names, comments, defaults and labels may contain any character, including line breaks and text that looks like SQL. So
-//! nothing may be looked for by lines or by substrings. The session that printed the definition must have had
-//! `sql_quote_show_create` on, and neither `ANSI_QUOTES` nor `NO_BACKSLASH_ESCAPES`.
+//! Names, comments, defaults and labels may contain any character, including line breaks and text that looks
+//! like SQL. The text must therefore never be searched by lines or substrings. The session that printed the
+//! definition must have had `sql_quote_show_create` on, and neither `ANSI_QUOTES` nor `NO_BACKSLASH_ESCAPES`.
 
 use std::ops::Range;
 
@@ -28,12 +29,12 @@ pub struct PrintedTable<'a> {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Element<'a> {
     pub tokens: &'a [PlacedToken],
-    /// Byte at which the comma or parenthesis after it stands.
+    /// The byte offset of the comma or parenthesis that follows the element.
     pub end: usize,
 }
 
 impl<'a> PrintedTable<'a> {
-    /// None: it is not the definition of a base table.
+    /// Returns `None` if the text is not the definition of a base table.
     pub fn read(text: &'a str) -> Option<PrintedTable<'a>> {
         let tokens = placed_tokens(text);
         begins_with(&tokens, &["CREATE", "TABLE"]).then_some(())?;
@@ -79,7 +80,7 @@ impl<'a> PrintedTable<'a> {
         self.elements().any(|element| begins_with(element.tokens, &["PRIMARY", "KEY"]))
     }
 
-    /// Beside the primary key.
+    /// Returns whether the table has a unique key other than the primary key.
     pub fn has_unique_key(&self) -> bool {
         self.elements().any(|element| begins_with(element.tokens, &["UNIQUE"]))
     }
@@ -100,7 +101,8 @@ impl<'a> PrintedTable<'a> {
         })
     }
 
-    /// The next `AUTO_INCREMENT` value. None: it is the first, or the table has no such column.
+    /// Returns the next `AUTO_INCREMENT` value, or `None` if it is the initial value or the table has no such
+    /// column.
     pub fn auto_increment(&self) -> Option<u64> {
         self.counter()?[2].0.name()?.parse().ok()
     }
@@ -142,7 +144,7 @@ impl<'a> Element<'a> {
         }
     }
 
-    /// The tokens from these keywords on, where they stand outside of parentheses.
+    /// Returns the tokens from the first occurrence of these keywords outside parentheses.
     pub fn starting_at(self, keywords: &[&str]) -> Option<&'a [PlacedToken]> {
         let mut rests = outside_parentheses(self.tokens).map(|at| &self.tokens[at..]);
         rests.find(|rest| begins_with(rest, keywords))

@@ -1,9 +1,11 @@
-//! The rows that a copy would delete. A copy in the wrong direction would empty a table, so one that would delete more than
-//! a fifth of a table changes nothing in it until an operator approves.
+//! Counts the rows that a copy would delete, and decides whether an operator must approve that.
+//!
+//! A copy in the wrong direction would empty a table. A copy that would delete more than a fifth of a table
+//! therefore changes nothing in it until an operator approves.
 
 use serde::{Deserialize, Serialize};
 
-/// A copy may delete one row in so many without approval.
+/// A copy may delete one in this many rows without approval.
 const UNAPPROVED_ONE_IN: u64 = 5;
 
 /// How a job deletes rows.
@@ -22,7 +24,7 @@ impl DeletedBy {
     }
 }
 
-/// The rows of a table that one instance has and the instance that is right lacks.
+/// The rows of a table that one instance has and the authoritative instance lacks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SurplusRows {
     /// Full name of the instance where they would be deleted.
@@ -30,13 +32,13 @@ pub struct SurplusRows {
     pub rows: u64,
     /// All rows of the table at that instance.
     pub table_rows: u64,
-    /// False: the table was too large to be counted in time, and both numbers are estimates.
+    /// If false, the table was too large to be counted in time, and both numbers are estimates.
     pub is_exact: bool,
 }
 
 impl SurplusRows {
-    /// From the first `examined` rows, of which `surplus` would be deleted. `table_rows` and `right_rows` are the servers'
-    /// estimates for the instance and for the one that is right.
+    /// Extrapolates from the first `examined` rows, of which `surplus` would be deleted. `table_rows` and
+    /// `right_rows` are the servers' row estimates for this instance and for the authoritative one.
     pub fn estimate(
         instance: String,
         (surplus, examined): (u64, u64),

@@ -1,4 +1,5 @@
-//! Whatever names, comments, defaults and labels a table has, they stay names and strings in what Weft makes of them.
+//! Tests that unusual characters in a table's names, comments, defaults and labels cannot escape their quotes
+//! in the SQL and shell commands that Weft generates.
 
 use proptest::prelude::*;
 

@@ -1,11 +1,13 @@
-//! What is done for one table: decided once from what both instances have, and kept at the target as JSON.
+//! The job that copies one table: its steps and its progress.
 //!
-//! | at the target | made | filled | compared |
+//! A job is planned once from the state of the table at both instances, and is stored at the target as JSON.
+//!
+//! | The target has | Create | Fill | Compare |
 //! |---|---|---|---|
-//! | no table | yes | yes | where it is [shared](CopyTerms::is_shared) |
-//! | no rows | | yes | likewise |
+//! | no table | yes | yes | if the table is [shared](CopyTerms::is_shared) |
+//! | no rows | | yes | if the table is shared |
 //! | less than half of the source's rows | | yes | yes |
-//! | more | | | yes |
+//! | more rows than that | | | yes |
 
 use serde::{Deserialize, Serialize};
 
@@ -17,16 +19,16 @@ use crate::scn::Scn;
 use crate::tables::{TableFilter, TableName};
 use crate::verify::SurveyCursor;
 
-/// A table as an instance has it.
+/// The state of a table at one instance.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InspectedTable {
     /// `SHOW CREATE TABLE`, with [exact defaults](super::defaults).
     pub definition: String,
-    /// The default of its schema.
+    /// The default collation of the table's schema.
     pub collation: String,
-    /// The server's estimate; 0 only where it has none at all.
+    /// The server's estimate of the row count. It is 0 only if the table is empty.
     pub rows: u64,
-    /// Why it cannot take part in a copy, and what to do.
+    /// Why the table cannot be copied, and what the operator should do.
     pub obstacle: Option<String>,
     /// It has neither a primary key nor a unique key that serves as one.
     #[serde(default)]
@@ -37,7 +39,7 @@ pub struct InspectedTable {
 }
 
 impl InspectedTable {
-    /// Beside the primary one.
+    /// Returns whether the table has a unique key other than the primary key.
     pub fn has_unique_key(&self) -> bool {
         PrintedTable::read(&self.definition).is_some_and(|table| table.has_unique_key())
     }
@@ -52,28 +54,29 @@ impl InspectedTable {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inspection {
     pub flavour: Flavour,
-    /// As they were asked for; None: there is no such table.
+    /// The tables in the order of the request, with `None` for a table that does not exist.
     pub tables: Vec<Option<InspectedTable>>,
 }
 
-/// What the topology and the operator say of a table.
+/// The facts about the topology and the operator's request that affect the plan for a table.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct CopyTerms {
-    /// Rows reach the target by another way too, or did before: an empty table there proves nothing.
+    /// Rows also reach the target by another path, or once did. An empty table at the target then proves
+    /// nothing.
     pub is_shared: bool,
-    /// Several sources bring rows of their own, so that the target is equal to none.
+    /// Several sources each contribute their own rows, so the target equals none of them.
     pub is_fan_in: bool,
-    /// Another instance than the source is right.
+    /// An instance other than the source is authoritative.
     pub source_yields: bool,
 }
 
-/// In the order in which they are taken.
+/// The steps of a job, in the order in which they run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CopyStep {
-    /// The table is made if it is missing.
+    /// Create the table if it is missing.
     Prepare,
-    /// The channel's directions go on behind changes that were lost.
+    /// Restart the channel's directions after a gap of lost changes.
     Bridge,
     Fill,
     Compare,
@@ -82,17 +85,18 @@ pub enum CopyStep {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableJob {
-    /// At the source.
+    /// The table's name at the source.
     pub table: TableName,
-    /// At the target.
+    /// The table's name at the target.
     pub into: TableName,
     pub step: CopyStep,
-    /// At that step, by an operator or because the table was dropped.
+    /// The job was stopped at `step`, by an operator or because the table was dropped.
     pub is_stopped: bool,
     /// It is stopped because the source no longer has the table, while the target still does.
     #[serde(default)]
     pub is_dropped: bool,
-    /// The job has taken the source's statements up to this SCN (inclusive) into account. None: not known yet.
+    /// The job has taken the source's statements up to this SCN (inclusive) into account. It is `None` until
+    /// that SCN is known.
     #[serde(default)]
     pub followed_to: Option<Scn>,
     /// The job waits until the source's statement with this SCN was run or skipped at the target.
@@ -105,14 +109,14 @@ pub struct TableJob {
     pub deletes: DeleteGuard,
     /// The target had no such table.
     pub makes: bool,
-    /// Its table is renamed to this first.
+    /// The target's existing table is first renamed to this name.
     pub aside: Option<TableName>,
     pub bridges: bool,
     pub fills: bool,
     pub compares: bool,
-    /// Full name of the instance that the operator says is right.
+    /// The full name of the instance that the operator declared authoritative.
     pub right: Option<String>,
-    /// Instances that get the source's rows by way of the target were told to fill the table in turn.
+    /// The instances that get the source's rows through the target have been asked to fill their tables too.
     pub is_announced: bool,
     /// The target's table has a secondary unique key or cascades, and was not compared to its end yet.
     #[serde(default)]
@@ -145,7 +149,8 @@ pub struct StoredJobs {
 }
 
 impl TableJob {
-    /// See the table above. `target_rows` is None where there is no table.
+    /// Plans a job as the table in the module's documentation shows. `target_rows` is `None` if the target
+    /// has no such table.
     pub fn plan(
         table: TableName,
         into: TableName,
@@ -190,7 +195,7 @@ impl TableJob {
         }
     }
 
-    /// Takes the place of another job, and keeps what that one still owed.
+    /// Makes this job replace `before`, and takes over the steps that `before` had not finished.
     #[must_use]
     pub fn succeeding(mut self, before: &TableJob) -> TableJob {
         if before.is_open() {
@@ -218,7 +223,7 @@ impl TableJob {
         self.is_open() && self.deletes.needs_approval()
     }
 
-    /// Whether it is at this step, or will be.
+    /// Returns whether the job is at this step or has yet to reach it.
     pub fn owes(&self, step: CopyStep) -> bool {
         let takes = match step {
             CopyStep::Prepare | CopyStep::Done => true,
@@ -229,17 +234,18 @@ impl TableJob {
         takes && self.is_open() && self.step <= step
     }
 
-    /// Whether rows that the comparison is going to mend may be in the way of changes until then.
+    /// Returns whether stale rows, which the comparison has yet to repair, may collide with replicated
+    /// changes.
     pub fn expects_stale_rows(&self) -> bool {
         self.owes(CopyStep::Compare) && self.may_clash && !self.needs_approval()
     }
 
-    /// The comparison has come to its end, and begins once more.
+    /// Restarts the comparison after it has reached the end of the table.
     pub fn compare_again(&mut self) {
         (self.may_clash, self.compared_to, self.rows_compared) = (false, SurveyCursor::default(), 0);
     }
 
-    /// The present step is taken.
+    /// Completes the current step and moves to the next one.
     pub fn advance(&mut self) {
         if self.step == CopyStep::Fill {
             self.rows_expected = self.rows_filled;
@@ -252,7 +258,7 @@ impl TableJob {
             later.into_iter().find(|step| *step > self.step && self.owes(*step)).unwrap_or(CopyStep::Done);
     }
 
-    /// Rows that are still to be filled, and to be compared, about.
+    /// Estimates how many rows remain to be filled and compared.
     pub fn rows_left(&self) -> u64 {
         let steps = [(CopyStep::Fill, self.rows_filled), (CopyStep::Compare, self.rows_compared)];
         let owed = steps.into_iter().filter(|(step, _)| self.owes(*step));

@@ -1,36 +1,41 @@
-//! Copy: brings the rows that a table had before its channel began, while all sites write.
+//! The logic of a copy (an initial load), which brings a table's existing rows to a target while applications
+//! keep writing at all sites.
 //!
-//! A table is *filled* in chunks. A chunk is one SELECT by primary key, without a lock or a snapshot that stays open.
-//! It travels beside the pull, and the direction puts it into its own order of changes:
+//! A table is *filled* in chunks. A chunk is one `SELECT` in primary key order, without locks or a long-lived
+//! snapshot. Chunks are fetched separately from the stream of changes, and the direction merges each one into
+//! that stream:
 //!
-//! 1. The direction opens a *window*: it notes the keys of the table that it pulls from now on.
-//! 2. The source commits a write, behind which all that was pulled before is visible. It reads the rows, and names an
-//!    SCN, `high`, which holds every change that the read may have seen.
-//! 3. Once the pull has passed `high`, the noted keys are dropped from the chunk, and the rest is scheduled.
+//! 1. The direction opens a *window*, in which it records the table's keys that change in the stream.
+//! 2. The source commits a write, which makes all changes that were streamed before visible. It then reads
+//!    the rows and reports an SCN, `high`, that covers every change that the read may have seen.
+//! 3. Once the stream has passed `high`, the recorded keys are dropped from the chunk, and the remaining rows
+//!    are scheduled.
 //!
-//! So each row of a chunk is the source's at that place of the stream, and the stream brings each row that was dropped.
-//! Changes of a key stay in order with the chunk. A chunk only inserts what is missing, so it may come twice. Its rows
-//! get no version: every change wins over them, and they do not travel back.
+//! Each remaining row therefore equals the source's row at that point of the stream, and the stream delivers
+//! each dropped row. The changes of a key stay in order with the chunk. A chunk inserts only missing rows, so
+//! applying it twice is harmless. Its rows get no version, so every change wins over them and they are not
+//! replicated back.
 //!
-//! What chunks cannot settle, a comparison does: rows that the target had before, and rows that met a write there. That
-//! is a [repair](crate::repair), with a rule of its own for who is right.
+//! A comparison then handles what chunks cannot: rows that the target already had, and rows that collided
+//! with a write at the target. The comparison is a [repair](crate::repair) with its own rule for which
+//! instance is authoritative.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `job` | what is done for one table, and how far that is |
-//! | `definition` | the output of `SHOW CREATE TABLE`, read by tokens |
-//! | `cascade_keys` | the cascading foreign keys in it |
-//! | `defaults` | the column defaults that the server prints inexactly |
-//! | `create` | the statement that makes a table at the target |
-//! | `moves` | what becomes of a job whose table is renamed, emptied or dropped at the source |
-//! | `pair` | a table as the source and the target have it |
-//! | `order` | which of an operator's requests are refused |
-//! | `safety` | when a job may replace rows, and when it must compare them or wait |
-//! | `deletes` | how many rows a job would delete, and whether that needs approval |
-//! | `chunk` | rows as they travel, and as a delivery |
-//! | `window` | the chunks that wait for their place in the stream |
-//! | `reload` | a table without a key, which is replaced as a whole |
-//! | `rate` | rows a second, and the time left |
+//! | `job` | The steps and progress of one table's copy. |
+//! | `definition` | Parses the output of `SHOW CREATE TABLE`. |
+//! | `cascade_keys` | Reads cascading foreign keys from that output. |
+//! | `defaults` | Corrects column defaults that the server prints inexactly. |
+//! | `create` | Builds the statement that creates a table at the target. |
+//! | `moves` | Updates a job whose table is renamed, truncated or dropped at the source. |
+//! | `pair` | The state of a table at the source and at the target. |
+//! | `options` | Validates an operator's request. |
+//! | `safety` | Decides when a job may replace rows, and when it must compare them or wait. |
+//! | `deletes` | Counts the rows that a job would delete, and decides whether that needs approval. |
+//! | `chunk` | The rows of one read, as they are sent between nodes. |
+//! | `window` | Holds chunks until the stream reaches them. |
+//! | `reload` | Replaces all rows of a table without a key. |
+//! | `rate` | Estimates rows per second and the remaining time. |
 
 mod cascade_keys;
 pub mod chunk;

@@ -1,7 +1,8 @@
-//! What becomes of an unfinished job when the source renames, swaps, empties or drops its table.
+//! Updates an unfinished copy job when the source renames, swaps, truncates or drops its table.
 //!
-//! The same statement renames the half-filled table at the target. So the copy must continue under whichever name those
-//! rows have now, once the statement was run or skipped there. It ends with a comparison, which is right in both cases.
+//! The same statement renames the half-filled table at the target. Once the statement has been run or skipped
+//! at the target, the copy must continue under whichever name those rows have then. The job ends with a
+//! comparison, which is correct in both cases.
 
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};

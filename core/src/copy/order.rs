@@ -1,4 +1,4 @@
-//! Refuses the requests for a copy that would lose rows which the operator hardly wants to lose.
+//! Validates the options of `weft copy start`, and refuses requests that would probably lose rows by mistake.
 
 use super::job::CopyTerms;
 use super::pair::TablePair;

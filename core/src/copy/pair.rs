@@ -1,4 +1,4 @@
-//! A table as the source and the target of a copy have it.
+//! The state of one table at both the source and the target of a copy, and what prevents copying it.
 
 use super::job::InspectedTable;
 use crate::paste::sql_line;

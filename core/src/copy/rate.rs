@@ -1,4 +1,4 @@
-//! Rows a second of late, and the time left at that.
+//! Estimates the recent speed of a copy in rows per second, and the time that remains.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -6,12 +6,12 @@ use std::time::Duration;
 /// Long enough to even out chunks, short enough to follow a target that slows down.
 const SPAN: Duration = Duration::from_secs(20);
 
-/// Times are since any one moment.
+/// Recent samples of the number of finished rows. Times are measured from any fixed moment.
 #[derive(Debug, Clone, Default)]
 pub struct RowRate(VecDeque<(Duration, u64)>);
 
 impl RowRate {
-    /// So many rows are done by now. Fewer than before: the work began again.
+    /// Records that `rows` rows are finished. A lower number than before means that the work has restarted.
     pub fn note(&mut self, now: Duration, rows: u64) {
         self.0.retain(|(at, before)| *at + SPAN >= now && *before <= rows);
         self.0.push_back((now, rows));
@@ -24,7 +24,7 @@ impl RowRate {
             .unwrap_or(0)
     }
 
-    /// None: nothing moves.
+    /// Returns how many seconds `rows` more rows will take, or `None` if there is no progress.
     pub fn seconds_for(&self, rows: u64) -> Option<u64> {
         rows.checked_div(self.per_second())
     }

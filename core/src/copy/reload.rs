@@ -1,12 +1,16 @@
-//! Copies a table without a key. Its rows cannot be read in ranges or matched with changes, so it is *reloaded* whole:
+//! Copies a table without a key. Its rows cannot be read in ranges or matched with changes, so the whole
+//! table is *reloaded*:
 //!
-//! 1. The direction takes the table's changes out of its stream. Other tables keep replicating.
-//! 2. The source opens a snapshot at an exact SCN. The changes up to that SCN are dropped, and later ones are kept in memory.
-//! 3. The target's table is emptied. It gets the rows of the snapshot, and then the kept changes.
-//! 4. When the last of these is scheduled, the table's changes stay in the stream again.
-//! 5. Once the watermark has passed that place, a mark stores it, so that no recovery brings those changes again.
+//! 1. The direction diverts the table's changes from its stream. Other tables keep replicating.
+//! 2. The source opens a snapshot at an exact SCN. The changes up to that SCN are dropped, and later ones are
+//!    buffered in memory.
+//! 3. The target's table is emptied. It gets the rows of the snapshot, and then the buffered changes.
+//! 4. When the last buffered change is scheduled, the table's changes stay in the stream again.
+//! 5. Once the watermark has passed that point, a mark stores it, so that recovery never replays those
+//!    changes.
 //!
-//! Only then may the job be stored as filled. Nothing else is stored: an interrupted reload starts again from step 1.
+//! Only then may the job be stored as filled. No other progress is stored, so an interrupted reload starts
+//! again from step 1.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,7 +24,7 @@ use crate::tables::TableName;
 use crate::time::Micros;
 use crate::transaction::{Body, Ddl, RowKind, RowStamp, Rows, Span, TableUse};
 
-/// Most bytes of changes that are kept for one table.
+/// The limit on the bytes of changes that are buffered for one table.
 pub const KEPT_BYTES_MAX: usize = 256 << 20;
 
 /// Some rows of the snapshot, as a transaction at the snapshot's SCN.
@@ -33,7 +37,7 @@ pub struct SnapshotPart {
 /// What the direction is to schedule as a chunk.
 #[derive(Debug)]
 pub enum ReloadWrite {
-    /// They are not transformed yet.
+    /// Rows that have not been transformed yet.
     Rows(Arc<Delivery>),
     Task(ChunkTask),
 }
@@ -43,7 +47,7 @@ pub enum ReloadEnd {
     Complete,
     /// The table was altered, or the source is another server now.
     Void,
-    /// More than [`KEPT_BYTES_MAX`] of changes had to be kept.
+    /// More than [`KEPT_BYTES_MAX`] of changes had to be buffered.
     TooManyChanges,
 }
 
@@ -57,29 +61,29 @@ enum ReloadPhase {
     Ended(ReloadEnd),
 }
 
-/// The reload of one table, in one life of a direction. It has one write with the shards at a time.
+/// The reload of one table, within one incarnation of a direction. It has at most one write in flight.
 #[derive(Debug)]
 pub struct Reload {
-    /// At the source.
+    /// The table's name at the source.
     table: TableName,
-    /// At the target.
+    /// The table's name at the target.
     into: TableName,
     size: ChunkSize,
     phase: ReloadPhase,
     is_writing: bool,
-    /// None: no part has arrived yet.
+    /// The snapshot's SCN, or `None` until its first part arrives.
     snapshot: Option<Scn>,
     part: Option<Delivery>,
     has_last_part: bool,
     /// The transactions that changed the table before the snapshot's SCN was known.
     early: Vec<Arc<Delivery>>,
     kept: VecDeque<KeptChanges>,
-    /// Of `early` and `kept`.
+    /// The total size of `early` and `kept`.
     kept_bytes: usize,
 }
 
 impl Reload {
-    /// Must be made before the snapshot is asked for. Kept changes are written in chunks of `size`.
+    /// Call this before requesting the snapshot. Buffered changes are written in chunks of `size`.
     pub fn new(table: TableName, into: TableName, size: ChunkSize) -> Reload {
         Reload {
             table,
@@ -101,7 +105,7 @@ impl Reload {
         &self.table
     }
 
-    /// None: it is still under way.
+    /// Returns how the reload ended, or `None` while it is running.
     pub fn end(&self) -> Option<ReloadEnd> {
         if let ReloadPhase::Ended(end) = self.phase { Some(end) } else { None }
     }
@@ -110,7 +114,7 @@ impl Reload {
         matches!(self.phase, ReloadPhase::Emptying | ReloadPhase::Writing)
     }
 
-    /// Takes what the pull brought, before any transform, and returns it without the table's changes.
+    /// Takes a transaction from the stream, before any transform, and returns it without the table's changes.
     pub fn divert(&mut self, delivery: Arc<Delivery>) -> Arc<Delivery> {
         if let Body::Ddl(ddl) = &delivery.transaction.header.body {
             self.altered(ddl);
@@ -165,7 +169,7 @@ impl Reload {
         }
     }
 
-    /// Whether it takes the next part of the snapshot now.
+    /// Returns whether the reload is ready for the next part of the snapshot.
     pub fn wants_part(&self) -> bool {
         self.part.is_none() && !self.has_last_part
     }
@@ -200,7 +204,7 @@ impl Reload {
     }
 
     fn next_rows(&mut self, pushed_to: Scn, snapshot: Scn) -> Option<Delivery> {
-        // Inserts need none of the snapshot's rows, so those of a log need not pile up.
+        // Inserts do not depend on the snapshot's rows, so an append-only table's changes need not pile up.
         let may_go_first = self.kept.len() > 1 && self.kept[0].only_inserts();
         if !may_go_first && (self.part.is_some() || !self.has_last_part) {
             return self.part.take();
@@ -220,7 +224,7 @@ impl Reload {
         })
     }
 
-    /// The last write is committed, and has affected so many rows.
+    /// Records that the last write has committed and affected `rows` rows.
     pub fn written(&mut self, rows: u64) {
         self.is_writing = false;
         match self.phase {
@@ -231,7 +235,7 @@ impl Reload {
     }
 }
 
-/// The memory that a kept change takes.
+/// Returns the memory that a buffered change uses.
 fn bytes_of(row: &RowStamp) -> usize {
     size_of::<RowStamp>() + row.before.len as usize + row.after.len as usize
 }
@@ -241,7 +245,7 @@ fn bytes_of(row: &RowStamp) -> usize {
 struct KeptChanges {
     table: Arc<TableVersion>,
     format: Arc<[u8]>,
-    /// Of the first of them.
+    /// The commit time of the first change.
     commit_time: Micros,
     rows: Rows,
     /// The table map event, and then the images.

@@ -1,4 +1,7 @@
-//! The chunks that were asked for and have no place in the stream yet, with the keys that were pulled meanwhile.
+//! Holds the requested chunks of a copy until the direction's stream reaches their SCN.
+//!
+//! Each chunk has a window that records which keys change in the meantime. Those rows are dropped from the
+//! chunk, because the stream has their newer state.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +11,7 @@ use crate::scn::Scn;
 use crate::tables::{NameCase, TableName};
 use crate::transaction::{Body, Ddl, Transaction};
 
-/// A chunk is read again rather than more keys noted for it.
+/// If more keys than this change during a window, the chunk is read again.
 const CHANGED_MAX: usize = 200_000;
 
 #[derive(Debug, Default)]
@@ -19,22 +22,22 @@ pub struct ChunkWindows {
 
 #[derive(Debug)]
 struct ChunkWindow {
-    /// At the source.
+    /// The table's name at the source.
     table: TableName,
-    /// None: keys do not tell what changed.
+    /// The keys that changed, or `None` if the chunk is invalid and must be read again.
     changed: Option<KeyMap<()>>,
     chunk: Option<Delivery>,
 }
 
 impl ChunkWindows {
-    /// Before the chunk is asked for.
+    /// Opens a window. Call this before requesting the chunk.
     pub fn open(&mut self, table: TableName) -> ChunkId {
         let id = self.next_id();
         self.open.insert(id, ChunkWindow { table, changed: Some(KeyMap::default()), chunk: None });
         id
     }
 
-    /// For a chunk that needs no window.
+    /// Allocates an id for a chunk that needs no window.
     pub fn next_id(&mut self) -> ChunkId {
         self.opened += 1;
         ChunkId(self.opened)
@@ -44,8 +47,8 @@ impl ChunkWindows {
         self.open.remove(&id);
     }
 
-    /// Notes what the pull brought, before any transform. A row that `was_applied` in an earlier life is not written again,
-    /// so the chunk keeps it.
+    /// Records the keys of a streamed transaction, before any transform. A row that `was_applied` by an
+    /// earlier incarnation is not written again, so the chunk keeps it.
     pub fn pulled(&mut self, transaction: &Transaction, was_applied: impl Fn(Scn) -> bool) {
         let rows = match &transaction.header.body {
             Body::Rows(rows) => rows,
@@ -62,28 +65,29 @@ impl ChunkWindows {
         }
     }
 
-    /// The chunks of the statement's tables are void.
+    /// Invalidates the chunks of the statement's tables.
     pub fn altered(&mut self, ddl: &Ddl) {
         for ChunkWindow { table, changed, .. } in self.open.values_mut() {
             changed.take_if(|_| may_alter(ddl, table));
         }
     }
 
-    /// The chunk has come; its SCN is its `high`.
+    /// Stores a chunk that has arrived. Its SCN is its `high`.
     pub fn arrived(&mut self, id: ChunkId, chunk: Delivery) {
         if let Some(window) = self.open.get_mut(&id) {
             window.chunk = Some(chunk);
         }
     }
 
-    /// Closes the next window whose chunk may go behind `pulled`, and gives what is left of that. No delivery: it is void.
+    /// Closes the next window whose chunk is due once the stream has reached `pulled`. Returns the chunk's
+    /// unchanged rows, or no rows if the chunk is invalid.
     pub fn take_due(&mut self, pulled: Scn) -> Option<(ChunkId, Option<Delivery>)> {
         let is_due = |chunk: &Delivery| chunk.transaction.header.scn <= pulled;
         let id = *self.open.iter().find(|(_, window)| window.chunk.as_ref().is_some_and(is_due))?.0;
         let window = self.open.remove(&id)?;
         let mut chunk = window.chunk?;
         let header = &mut chunk.transaction.header;
-        // A later epoch may still bring what the server before had when it was read.
+        // A later epoch may still deliver changes that the previous server had when the chunk was read.
         let changed = window.changed.filter(|_| header.scn.epoch == pulled.epoch);
         let (Some(changed), Body::Rows(rows)) = (changed, &mut header.body) else { return Some((id, None)) };
         if rows.rows.iter().any(|row| changed.contains_key(&row.key)) {
@@ -98,7 +102,7 @@ pub(super) fn may_alter(ddl: &Ddl, table: &TableName) -> bool {
     ddl.tables.is_empty() || ddl.tables.iter().any(|name| name.is_schema() || is_same(name, table))
 }
 
-/// In any case, as some servers have it: to note too much does no harm.
+/// Compares names without regard to case, as some servers do. Recording too many keys is harmless.
 fn is_same(a: &TableName, b: &TableName) -> bool {
     a == b
         || a.table.len() == b.table.len()

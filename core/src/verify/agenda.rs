@@ -1,4 +1,7 @@
-//! Which of a channel's marked tables is compared next, and when a table that is still marked is tried again.
+//! Schedules the comparisons of a channel's unverified tables: which table is compared next, and when a table
+//! that is still unverified is retried.
+//!
+//! In this module, a *mark* is a stored record that a table is unverified.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +17,7 @@ const RETRY_MAX: Duration = Duration::from_secs(30);
 /// A table, a whole schema (`schema.*`), or with None all tables of the channel.
 pub type Subject = Option<TableName>;
 
-/// The marks of one channel at one instance. Times are those of any clock that does not go back.
+/// The marks of one channel at one instance. Times come from any monotonic clock.
 #[derive(Debug, Clone, Default)]
 pub struct Agenda {
     entries: BTreeMap<Subject, AgendaEntry>,
@@ -40,7 +43,7 @@ impl AgendaEntry {
 }
 
 impl Agenda {
-    /// Takes over the marks that are stored now. A new doubt is due at once.
+    /// Replaces the marks with those that are stored now. A table with a new mark is due at once.
     pub fn update(&mut self, marks: impl IntoIterator<Item = StoredDoubt>) {
         let mut before = std::mem::take(&mut self.entries);
         self.for_operator.clear();
@@ -79,7 +82,8 @@ impl Agenda {
             .chain(self.for_operator.iter().map(|mark| (mark, None)))
     }
 
-    /// What has been due the longest, so that a large table does not keep the others waiting.
+    /// Returns the table that has been due the longest, so that a large table does not keep the others
+    /// waiting.
     pub fn next(&self, now: Micros) -> Option<Subject> {
         let due = self.entries.iter().filter(|(_, entry)| entry.due <= now);
         due.min_by_key(|(_, entry)| entry.due).map(|(subject, _)| subject.clone())
@@ -101,7 +105,7 @@ impl Agenda {
         }
     }
 
-    /// No table can be compared now, as a site is down or a direction does not run.
+    /// Postpones all tables, because a site is down or a direction is not running.
     pub fn retry_all(&mut self, now: Micros, problem: &str) {
         for entry in self.entries.values_mut() {
             entry.due = entry.due.max(now.plus(RETRY_FIRST.as_micros() as u64));
@@ -109,7 +113,7 @@ impl Agenda {
         }
     }
 
-    /// An operator has repaired the table, or found it equal.
+    /// Makes the table due at once, because an operator has repaired it or found it equal.
     pub fn hurry(&mut self, subject: &Subject) {
         if let Some(entry) = self.entries.get_mut(subject) {
             (entry.due, entry.tries) = (Micros::ZERO, 0);

@@ -1,29 +1,32 @@
-//! The walk through one table: what to ask both sides next.
+//! The state machine that compares one table at two instances, in chunks by primary key.
+//!
+//! It tells the caller which query to run next. If a chunk's digests differ, it compares the chunk's rows,
+//! and then rechecks the differing keys until they are known to be equal or different.
 
 use super::settle::{Patience, Suspects, pair_up};
 use super::{Difference, KeyRange, RangeDigest, RowHash, RowKey, Side};
 use crate::time::Micros;
 
-/// Rows of a chunk.
+/// The number of rows in a chunk.
 pub const CHUNK_ROWS: u32 = 1_000;
-/// Keys under watch at most before the walk goes on: bounds memory.
+/// The scan pauses while this many keys are being rechecked, which bounds its memory.
 const SUSPECTS_MAX: usize = 20_000;
-/// Between two looks at the watched keys.
+/// The wait between two rechecks.
 pub const LOOK_AGAIN_MS: u64 = 500;
 
-/// What to ask the sides next; one [`ComparisonAnswer`] each.
+/// The query that the caller must run next. Each gets one [`ComparisonAnswer`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Ask {
-    /// On this side: the key of the `rows`-th row after `after` (exclusive), if there are so many.
+    /// At this side, find the key of the `rows`-th row after `after` (exclusive), if there are that many.
     Boundary { side: Side, after: Option<RowKey>, rows: u32 },
-    /// On both: the digest of the range.
+    /// At both sides, compute the digest of the range.
     Digests(KeyRange),
-    /// On both: keys and hashes of the range's rows.
+    /// At both sides, read the keys and hashes of the range's rows.
     Rows(KeyRange),
-    /// Wait so many milliseconds, then on both: hashes of these keys' rows, and whether anything was
-    /// applied by a channel between the sides since the last time.
+    /// Wait for `wait_ms`. Then read the hashes of these rows at both sides, and report whether a channel
+    /// between them has applied anything since the last time.
     Again { keys: Vec<RowKey>, wait_ms: u64 },
-    /// The table is compared.
+    /// The comparison is complete.
     Done,
 }
 
@@ -50,9 +53,9 @@ pub struct Findings {
 pub struct Comparison {
     patience: Patience,
     asked: Ask,
-    /// Everything up to here is compared.
+    /// All rows up to this key have been compared.
     done_upto: Option<RowKey>,
-    /// The last range is compared.
+    /// The last range has been compared.
     at_end: bool,
     suspects: Suspects,
     findings: Findings,
@@ -70,32 +73,33 @@ impl Comparison {
         }
     }
 
-    /// Leaves out the rows up to this key.
+    /// Resumes the comparison after this key.
     #[must_use]
     pub fn behind(self, key: Option<RowKey>) -> Comparison {
         Comparison { done_upto: key, ..self }
     }
 
-    /// Ends it early: the key up to which it has compared, None at the table's end; and the keys that differ or may.
+    /// Ends the comparison early. Returns the key up to which it has compared (`None` at the table's end),
+    /// and the keys that differ or may differ.
     pub fn into_suspects(self) -> (Option<RowKey>, Vec<RowKey>) {
         let found = self.findings.differences.into_iter().map(|difference| difference.key);
         (self.done_upto, found.chain(self.suspects.keys()).collect())
     }
 
-    /// How many keys are under watch.
+    /// Returns how many keys are being rechecked.
     pub fn watched(&self) -> usize {
         self.suspects.len()
     }
 
-    /// The first question.
+    /// Returns the first query.
     pub fn start(&mut self) -> Ask {
         self.ask_boundary(Side::Left)
     }
 
-    /// The question after this answer.
+    /// Takes the result of the last query, and returns the next query.
     ///
     /// # Panics
-    /// If the answer is not of the kind that was asked for: the caller answers what was asked.
+    /// The result is not of the kind that was requested.
     pub fn next(&mut self, answer: ComparisonAnswer, now: Micros) -> Ask {
         match (self.asked.clone(), answer) {
             (Ask::Boundary { side: Side::Left, .. }, ComparisonAnswer::Boundary(None)) => {
@@ -123,7 +127,7 @@ impl Comparison {
         }
     }
 
-    /// What was found; whole once [`Ask::Done`] was said.
+    /// Returns the findings, which are complete once [`Ask::Done`] has been returned.
     pub fn findings(&self) -> &Findings {
         &self.findings
     }
@@ -148,8 +152,8 @@ impl Comparison {
             self.findings.rows += left.rows;
             return self.pass(range);
         }
-        // Where one side has many rows that the other lacks, the range is cut on the fuller side
-        // first: rows are listed a chunk or two at a time.
+        // If one side has many rows that the other lacks, the range is first split on the fuller side, so
+        // that at most two chunks of rows are listed at a time.
         let many = u64::from(CHUNK_ROWS) * 2;
         if left.rows.max(right.rows) > many {
             return self.ask_boundary(if left.rows > right.rows { Side::Left } else { Side::Right });
@@ -158,7 +162,7 @@ impl Comparison {
         self.ask(Ask::Rows(range))
     }
 
-    /// The range is compared, but for its suspects.
+    /// Finishes a range, except for its suspect keys.
     fn pass(&mut self, range: KeyRange) -> Ask {
         self.at_end = range.upto.is_none();
         self.done_upto = range.upto;

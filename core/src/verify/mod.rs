@@ -1,8 +1,9 @@
-//! Verify: whether a table holds the same rows on both sides while both may be written.
+//! The logic of `weft verify` and of continuous verification, which check that a table has the same rows at
+//! two instances while both may be written.
 //!
-//! [`compare`] walks the table in chunks by primary key and narrows a chunk whose digests differ
-//! down to keys; [`settle`] watches those keys until each is equal, or different without moving.
-//! The caller carries out what is asked, on both sides, and tells the time.
+//! [`compare`] scans the table in chunks by primary key, and narrows a chunk whose digests differ down to
+//! keys. [`recheck`] watches those keys until each is equal, or stays different without changing. The caller
+//! runs the queries at both sides and supplies the time.
 
 pub mod agenda;
 pub mod compare;
@@ -14,20 +15,20 @@ pub mod settle;
 pub mod successors;
 pub mod text_key;
 
-/// The values of a row's primary key, as the server prints them; BIT, ENUM and SET as numbers, bytes and UTF-8 in
-/// hexadecimal. See [`text_key`] for texts that UTF-8 cannot stand for.
+/// The values of a row's primary key, as the server prints them. `BIT`, `ENUM` and `SET` are numbers, and
+/// bytes and UTF-8 are in hexadecimal. See [`text_key`] for text that UTF-8 cannot represent.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct RowKey(pub Vec<String>);
 
-/// How far a table was compared at several instances, each with the first.
+/// The progress of comparing a table at several instances, each against the first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct SurveyCursor {
-    /// The instances and the key's columns. With others the walk begins again.
+    /// The instances and the key's columns. If they change, the comparison starts again.
     pub of: String,
-    /// So many instances are done.
+    /// How many instances are finished.
     pub done: usize,
     pub after: Option<RowKey>,
-    /// Up to there.
+    /// The number of rows up to `after`.
     pub rows: u64,
 }
 
@@ -48,7 +49,7 @@ pub struct RangeDigest {
     pub hashes: u128,
 }
 
-/// The rows whose key is greater than `after` and not greater than `upto`; None: no bound.
+/// The rows whose key is greater than `after` and not greater than `upto`. `None` means no bound.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct KeyRange {
     pub after: Option<RowKey>,
@@ -65,6 +66,6 @@ pub enum Side {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Difference {
     pub key: RowKey,
-    /// The side where the row is missing; None: it is on both, with other values.
+    /// The side where the row is missing, or `None` if both have it with different values.
     pub missing: Option<Side>,
 }

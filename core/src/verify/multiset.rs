@@ -1,9 +1,9 @@
-//! Compares a table without a key by the count of its rows and the sum of their hashes. Unlike an exclusive or, a sum tells
-//! a row that is there twice from one that is missing.
+//! Compares a table without a key by the count of its rows and the sum of their hashes. Unlike an exclusive
+//! or, a sum distinguishes a duplicated row from a missing one.
 //!
-//! A table that is being written never has the same totals at both sides. So its rows are divided into *buckets* by their
-//! hashes, and a change in flight disturbs only its own buckets. A bucket is equal once any look has found it equal. Each
-//! look reads the whole table.
+//! A table that is being written never has the same totals at both sides. So its rows are divided into
+//! *buckets* by their hashes, and a change in flight disturbs only its own buckets. A bucket is equal once
+//! any scan has found it equal. Each scan reads the whole table.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ pub struct BucketSum {
 }
 
 impl BucketSum {
-    /// What this side has more than the other, modulo the size of the types.
+    /// Subtracts the other side's sums, with wrapping arithmetic.
     fn minus(self, other: BucketSum) -> BucketSum {
         BucketSum { rows: self.rows.wrapping_sub(other.rows), hashes: self.hashes.wrapping_sub(other.hashes) }
     }
@@ -35,27 +35,27 @@ pub fn total_rows(sums: &BucketSums) -> u64 {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MultisetVerdict {
     Equal,
-    /// At least so many rows are missing or extra at one of the sides.
+    /// At least this many rows are missing or extra at one of the sides.
     Different(u64),
-    /// Some buckets differed at every look, and changed for as long as they were watched.
+    /// Some buckets differed in every scan, and changed for as long as they were watched.
     KeptChanging,
 }
 
 #[derive(Debug)]
 pub struct MultisetComparison {
     patience: Patience,
-    /// The time of the first look.
+    /// The time of the first scan.
     began: Option<Micros>,
-    /// The buckets that no look has found equal.
+    /// The buckets that no scan has found equal.
     suspects: BTreeMap<u16, SuspectBucket>,
 }
 
 #[derive(Debug)]
 struct SuspectBucket {
-    /// Left and right, at the last look.
+    /// The sums of the left and right side in the last scan.
     sums: [BucketSum; 2],
     unchanged_since: Micros,
-    /// Since then the sides have differed by the same rows, although both may have been written.
+    /// Since this time the sides have differed by the same rows, although both may have been written.
     apart_since: Micros,
 }
 
@@ -64,7 +64,8 @@ impl MultisetComparison {
         MultisetComparison { patience, began: None, suspects: BTreeMap::new() }
     }
 
-    /// Takes what the left and the right side have now. `busy`: something was applied since the last look. None: look again.
+    /// Takes a scan of both sides. `busy` means that something was applied since the last scan. Returns
+    /// `None` if another scan is needed.
     pub fn look(&mut self, sides: &[BucketSums; 2], busy: bool, now: Micros) -> Option<MultisetVerdict> {
         let sums_of =
             |bucket: &u16| sides.each_ref().map(|side| side.get(bucket).copied().unwrap_or_default());

@@ -1,10 +1,12 @@
-//! Keys as the conflict log has them, which is not always as a comparison shows them.
+//! Converts key values from the form in the conflict log to the form that a comparison uses. The two differ
+//! for `ENUM`, `SET`, binary and address types.
 
 use super::from_hex;
 use crate::binlog::address;
 use crate::catalog::sql_type::SqlType;
 
-/// The recorded value of a key column of this type, as a comparison shows it; None: the column holds no such value.
+/// Converts the recorded value of a key column of this type. Returns `None` if the column cannot hold that
+/// value.
 pub fn as_shown(recorded: &str, column_type: &str) -> Option<String> {
     let kind = SqlType::read(column_type);
     let place_of = |label: &str| kind.labels().iter().position(|known| known == label);

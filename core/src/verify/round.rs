@@ -1,4 +1,5 @@
-//! Comparing that never ends: table after table, round after round, at a pace that takes a set share of the time.
+//! The pacing and progress of continuous verification. It compares all tables of a channel in repeated
+//! rounds, and works for only a configured share of the time.
 
 use std::time::Duration;
 
@@ -6,14 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use super::SurveyCursor;
 
-/// A round begins at most so often, however small the tables are.
+/// Rounds start at least this far apart, however small the tables are.
 const ROUND_MIN: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RoundLimits {
-    /// Of the time of one session a side, in hundredths; 1 to 100.
+    /// The share of one session's time at each side, in percent from 1 to 100.
     pub load_percent: u64,
-    /// No round is to take longer.
+    /// The time within which each round should finish.
     pub every: Duration,
 }
 
@@ -25,40 +26,42 @@ impl Default for RoundLimits {
 }
 
 impl RoundLimits {
-    /// How long a node that begins to serve waits before it compares: it has a backlog to apply first.
+    /// Returns how long a node waits after it starts to serve, because it has a backlog to apply first.
     pub fn first_wait(self) -> Duration {
         self.round_min() / 6
     }
 
-    /// Behind work that took so long.
+    /// Returns the pause after work that took `worked`.
     pub fn rest(self, worked: Duration) -> Duration {
         worked.mul_f64((100 - self.load_percent) as f64 / self.load_percent as f64)
     }
 
-    /// From the beginning of one round to that of the next, at least.
+    /// Returns the minimum time between the starts of two rounds.
     pub fn round_min(self) -> Duration {
         ROUND_MIN.min(self.every / 4)
     }
 
-    /// How long so much work takes with its rests.
+    /// Returns how long this much work takes, including its pauses.
     pub fn spread(self, worked: Duration) -> Duration {
         worked + self.rest(worked)
     }
 
-    /// The load with which so much work would be done in time, in hundredths; None: this one does.
+    /// Returns the load in percent that would finish this much work in time, or `None` if the configured load
+    /// does.
     pub fn load_needed(self, worked: Duration) -> Option<u64> {
         let needed = (worked.as_secs_f64() * 100.0 / self.every.as_secs_f64()).ceil() as u64;
         (needed > self.load_percent).then_some(needed)
     }
 }
 
-/// What is kept of one table, so that another node goes on where this one was. Times are milliseconds since 1970.
+/// The stored progress of one table, from which another node can continue. Times are in milliseconds
+/// since 1970.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TableRounds {
-    /// The last round that has compared all of it; 0: none.
+    /// The last round that compared the whole table, or 0 if none has.
     pub round: u64,
-    /// What that found, and cost.
+    /// The result and cost of that round.
     pub last: TableWalk,
     pub compared_ms: Option<u64>,
     pub equal_ms: Option<u64>,
@@ -66,7 +69,7 @@ pub struct TableRounds {
     pub problem: Option<String>,
     /// The last round could not compare it.
     pub is_left_out: bool,
-    /// Of the round that is under way.
+    /// The result and cost of the current round so far.
     pub walk: TableWalk,
     pub cursor: SurveyCursor,
 }
@@ -79,7 +82,7 @@ pub struct TableWalk {
 }
 
 impl TableRounds {
-    /// The round has got to the table's end, or as far as it can.
+    /// Records that the round has reached the table's end, or cannot continue.
     pub fn end(&mut self, round: u64, problem: Option<String>, now_ms: u64) {
         let known = self.different();
         (self.round, self.last, self.cursor) =
@@ -107,14 +110,14 @@ impl TableRounds {
     }
 }
 
-/// The round that is under way, or begins.
+/// Returns the number of the round that is running, or that starts next.
 pub fn current<'a>(tables: impl Iterator<Item = &'a TableRounds> + Clone) -> u64 {
     let newest = tables.clone().map(|table| table.round).max().unwrap_or(0);
     newest + u64::from(tables.into_iter().all(|table| table.round == newest))
 }
 
-/// How many rows a round has, and how long it works; None: nothing was measured yet. Each table comes with the server's
-/// estimate of its rows, which counts until it was compared once.
+/// Estimates the rows and the working time of a round, or returns `None` if too little has been measured.
+/// Each table comes with the server's row estimate, which is used until the table has been compared once.
 pub fn forecast<'a>(tables: impl Iterator<Item = (&'a TableRounds, u64)>) -> Option<(u64, Duration)> {
     let (mut rows, mut worked_us, mut unseen) = (0, 0, 0);
     for (table, estimate) in tables {
@@ -122,7 +125,7 @@ pub fn forecast<'a>(tables: impl Iterator<Item = (&'a TableRounds, u64)>) -> Opt
         (rows, worked_us) = (rows + seen.rows, worked_us + seen.worked_us);
         unseen += if table.round > 0 { 0 } else { estimate.saturating_sub(seen.rows) };
     }
-    // Small tables cost more than their rows, and say nothing of large ones.
+    // Small tables have a high overhead per row, so they do not predict the cost of large ones.
     let is_telling = unseen == 0 || rows >= 10_000;
     let more = 1.0 + unseen as f64 / rows.max(1) as f64;
     (worked_us > 0 && is_telling).then(|| (rows + unseen, Duration::from_micros(worked_us).mul_f64(more)))

@@ -1,22 +1,22 @@
-//! Keys that differed once, watched until it is sure what they are.
+//! Rechecks the keys that a comparison found to differ, until it is certain whether they really do.
 //!
-//! A change in flight makes a key differ for a moment. So a key counts as different only when both
-//! sides stayed as they were, differing, for a while: a short one when nothing is being applied, a
-//! longer one while channels are still working off what was written.
+//! A change in flight makes a key differ for a moment. A key therefore counts as different only if its rows
+//! differ and stay unchanged at both sides for some time. That time is short when nothing is being applied,
+//! and longer while channels are still applying changes.
 
 use std::collections::BTreeMap;
 
 use super::{Difference, RowHash, RowKey, Side};
 use crate::time::Micros;
 
-/// How long keys are watched, in microseconds.
+/// How long keys are rechecked, in microseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Patience {
-    /// Both sides unchanged for this long while nothing is being applied: a difference.
+    /// Rows that stay unchanged for this long while nothing is being applied count as different.
     pub quiet_us: u64,
-    /// The same while something is being applied.
+    /// The same limit while changes are being applied.
     pub busy_us: u64,
-    /// A key that still changes after this long is given up.
+    /// The comparison gives up on a key that still changes after this long.
     pub give_up_us: u64,
 }
 
@@ -26,7 +26,7 @@ impl Default for Patience {
     }
 }
 
-/// The keys under watch.
+/// The keys that are being rechecked.
 #[derive(Debug, Default)]
 pub struct Suspects {
     watched: BTreeMap<RowKey, Suspect>,
@@ -36,16 +36,16 @@ pub struct Suspects {
 struct Suspect {
     left: Option<RowHash>,
     right: Option<RowHash>,
-    /// When the pair was first seen as it is.
+    /// When the two rows were first seen with their current values.
     unchanged_since: Micros,
     watched_since: Micros,
 }
 
-/// What a look at the keys settled.
+/// The result of one recheck.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Settled {
     pub differences: Vec<Difference>,
-    /// Still changing after all the patience there is.
+    /// The keys that were still changing when the time ran out.
     pub given_up: Vec<RowKey>,
 }
 
@@ -70,7 +70,7 @@ pub fn pair_up(left: Vec<(RowKey, RowHash)>, right: Vec<(RowKey, RowHash)>) -> V
 }
 
 impl Suspects {
-    /// Takes a key under watch, if its rows differ.
+    /// Starts to recheck a key, if its rows differ.
     pub fn suspect(&mut self, pair: RowPair, now: Micros) {
         if pair.left != pair.right {
             self.watched.entry(pair.key).or_insert(Suspect {
@@ -90,13 +90,13 @@ impl Suspects {
         self.watched.is_empty()
     }
 
-    /// All keys under watch.
+    /// Returns all keys that are being rechecked.
     pub fn keys(&self) -> Vec<RowKey> {
         self.watched.keys().cloned().collect()
     }
 
-    /// Looks at all watched keys again: `pairs` is what both sides hold now (a key that is not among
-    /// them is on neither side), `busy` whether something was applied since the last look.
+    /// Rechecks all suspect keys. `pairs` has the current rows, and a key that it lacks is at neither side.
+    /// `busy` means that something was applied since the last recheck.
     pub fn look(&mut self, pairs: Vec<RowPair>, busy: bool, patience: &Patience, now: Micros) -> Settled {
         let mut seen: BTreeMap<RowKey, RowPair> =
             pairs.into_iter().map(|pair| (pair.key.clone(), pair)).collect();

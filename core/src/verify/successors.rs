@@ -1,4 +1,5 @@
-//! Where the rows of a table that no longer exists may be now. A mark must not vanish with the table's name.
+//! Finds the tables that may now hold the rows of a table that no longer exists, so that an unverified table
+//! is still compared after a rename.
 
 use std::borrow::Borrow;
 use std::collections::BTreeSet;
@@ -8,8 +9,9 @@ use crate::catalog::{CatalogEntry, CatalogItem};
 use crate::tables::{NameCase, TableName};
 use crate::transaction::DdlKind;
 
-/// The tables that share a RENAME or another statement that can move rows with `table`, or later with one of those.
-/// Names are in lower case. Some of them may never have had its rows, which costs only a comparison.
+/// Returns the tables that appear with `table` in a `RENAME` or another statement that can move rows, or
+/// later with one of those tables. Names are in lower case. Some of them may never have had its rows, which
+/// costs only a comparison.
 pub fn of<E: Borrow<CatalogEntry>>(catalog: &[E], table: &TableName) -> BTreeSet<TableName> {
     let fold = |name: &TableName| NameCase::Ignored.name(name.clone());
     let mut names = BTreeSet::from([fold(table)]);

@@ -1,11 +1,12 @@
-//! Text keys that Unicode cannot tell apart, such as `0x8790` and `0x81E0` in cp932.
+//! Represents text keys that Unicode cannot distinguish, such as `0x8790` and `0x81E0` in cp932, in a
+//! comparison.
 //!
-//! A text in a [`RowKey`](super::RowKey) is normally its UTF-8 in hexadecimal. Where converting that back would not give
-//! the stored bytes, it is these bytes as an SQL literal instead: `_cp932 0x8790`.
+//! A text in a [`RowKey`](super::RowKey) is normally its UTF-8 in hexadecimal. If converting that back would
+//! not give the stored bytes, it is an SQL literal of those bytes instead, such as `_cp932 0x8790`.
 
 use super::from_hex;
 
-/// The character set and the hexadecimal digits of such a literal; None if the text is anything else.
+/// Returns the character set and the hexadecimal digits of such a literal, or `None` for any other text.
 pub fn stored_form(text: &str) -> Option<(&str, &str)> {
     let (charset, digits) = text.strip_prefix('_')?.split_once(" 0x")?;
     let is_name = !charset.is_empty() && charset.bytes().all(|byte| byte.is_ascii_alphanumeric());

@@ -1,4 +1,4 @@
-//! What a job may do to the target's rows.
+//! Tests when a copy job may replace the target's rows, and when it must compare them or wait.
 
 use super::*;
 use crate::cascade::{CascadeKey, ReferentialAction};
