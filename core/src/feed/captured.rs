@@ -1,6 +1,7 @@
-//! Records since when the event buffer contains the tables of each feed.
+//! Records the SCN from which the event buffer contains the tables of each feed.
 //!
-//! A node that starts to capture for a different set of feeds adds a [note](crate::catalog::note) to the catalog.
+//! A node that starts to capture for a different set of feeds adds a [note](crate::catalog::note) to the
+//! catalog.
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
@@ -35,7 +36,7 @@ impl CapturedFeeds {
     }
 }
 
-/// The newest first.
+/// Returns the catalog's notes about feeds, newest first.
 fn notes(catalog: &[impl Borrow<CatalogEntry>]) -> impl Iterator<Item = (Scn, CapturedFeeds)> {
     let read = |entry: &CatalogEntry| {
         Some((entry.began, NoteSubject::Feeds.content_of::<CapturedFeeds>(&entry.what)?))
@@ -47,12 +48,13 @@ fn since(catalog: &[impl Borrow<CatalogEntry>], holds: impl Fn(&CapturedFeeds) -
     notes(catalog).take_while(|(_, feeds)| holds(feeds)).map(|(began, _)| began).min()
 }
 
-/// The SCN after which all frames have what a feed of these tables needs. None: the tables are not being captured.
+/// Returns the SCN after which all frames have what a feed of these tables needs, or `None` if the tables are
+/// not being captured.
 pub fn captured_since(catalog: &[impl Borrow<CatalogEntry>], tables: &TableFilter) -> Option<Scn> {
     since(catalog, |feeds| feeds.0.values().any(|feed| feed.tables.covers(tables)))
 }
 
-/// The SCN at which the feed was given a sink. None: capture does not know of the sink yet.
+/// Returns the SCN at which the feed was given a sink, or `None` if capture does not know of the sink yet.
 pub fn sent_since(catalog: &[impl Borrow<CatalogEntry>], feed: &str) -> Option<Scn> {
     since(catalog, |feeds| feeds.0.get(feed).is_some_and(|feed| feed.is_sent))
 }

@@ -1,7 +1,7 @@
-//! Which changes made the server change other rows without logging them.
+//! Finds the changes in a feed whose foreign key cascades changed other rows without logging them.
 //!
-//! Capture adds a [note](crate::catalog::note) with the cascading keys of the feeds' tables to the catalog, so that every
-//! node marks the same lines at any later time.
+//! Capture adds a [note](crate::catalog::note) with the cascading keys of the feeds' tables to the catalog,
+//! so that every node flags the same lines at any later time.
 
 use std::borrow::Borrow;
 
@@ -12,7 +12,7 @@ use crate::delivery::Delivery;
 use crate::scn::Scn;
 use crate::tables::NameCase;
 
-/// What to add to the catalog if these are the keys now. None: the catalog has them already.
+/// Returns the note that records these keys in the catalog, or `None` if the catalog already has them.
 pub fn note(keys: &[CascadeKey], catalog: &[impl Borrow<CatalogEntry>]) -> Option<CatalogItem> {
     let noted = catalog.iter().rev().find_map(|entry| keys_in(entry.borrow())).unwrap_or_default();
     (noted != keys).then(|| NoteSubject::Cascades.note(&keys))
@@ -22,7 +22,7 @@ fn keys_in(entry: &CatalogEntry) -> Option<Vec<CascadeKey>> {
     NoteSubject::Cascades.content_of(&entry.what)
 }
 
-/// The keys that hold where a reader is.
+/// The cascading keys that are in effect at a reader's position.
 #[derive(Debug, Default)]
 pub(super) struct NotedCascades {
     /// Index of the first catalog entry that was not looked at yet.
@@ -33,7 +33,8 @@ pub(super) struct NotedCascades {
 }
 
 impl NotedCascades {
-    /// The numbers of the rows that may have cascaded silently, rising. Frames must come in their order.
+    /// Returns the numbers of the rows that may have caused unlogged cascades, in ascending order. Frames
+    /// must be passed in order.
     pub fn removals(&mut self, frame: &Delivery, catalog: &[impl Borrow<CatalogEntry>]) -> Vec<u32> {
         let scn = frame.transaction.header.scn.transaction();
         loop {

@@ -1,5 +1,7 @@
-//! Messages as Kafka Connect's JSON converter wants them: each with its schema, by Debezium's names for the types, and
-//! with every value in a form that its type allows.
+//! Converts the lines of a feed to the format of Kafka Connect's JSON converter.
+//!
+//! Each message carries its schema, which uses Debezium's type names, and each value is converted to a form
+//! that its type allows.
 
 use std::ops::Range;
 use std::sync::LazyLock;
@@ -25,7 +27,7 @@ const EPOCH: &[u8] = b"\"1970-01-01T00:00:00Z\"";
 pub(super) struct ConnectTable {
     key_schema: String,
     value_schema: String,
-    /// By the column's name as JSON.
+    /// The conversions, keyed by the column's name as JSON.
     conversions: HashMap<Vec<u8>, Conversion>,
 }
 
@@ -68,7 +70,7 @@ impl ConnectTable {
         self.message(&self.key_schema, key, std::iter::once(0..key.len()))
     }
 
-    /// Of the line of a row, whose first members are `key`, `before` and `after`.
+    /// Converts the line of a row, whose first members are `key`, `before` and `after`.
     pub fn value(&self, line: &[u8]) -> Bytes {
         self.message(&self.value_schema, line, members(line, 0).take(3).map(|(_, row)| row))
     }
@@ -122,8 +124,8 @@ impl Conversion {
     }
 }
 
-/// The places of the names and values of the object that starts there, in JSON without blanks. Null has none. The
-/// values are not parsed, because that would round numbers.
+/// Returns the ranges of the names and values of the object at `start`, in JSON without whitespace. Null has
+/// no members. The values are not parsed, because that would round numbers.
 fn members(text: &[u8], start: usize) -> impl Iterator<Item = (Range<usize>, Range<usize>)> {
     let value_at = move |start: usize| {
         let mut values = serde_json::Deserializer::from_slice(text.get(start..)?).into_iter::<IgnoredAny>();
@@ -139,7 +141,8 @@ fn members(text: &[u8], start: usize) -> impl Iterator<Item = (Range<usize>, Ran
     })
 }
 
-/// Of the line of a TRUNCATE or of another statement. Debezium's JDBC sink tells the two by the names of the schemas.
+/// Converts the line of a `TRUNCATE` or another statement. Debezium's JDBC sink distinguishes the two by the
+/// names of the schemas.
 pub(super) fn statement(line: &[u8]) -> Bytes {
     static TRUNCATE: LazyLock<String> = LazyLock::new(|| {
         let no_row = |side| of_struct(Some(side), "weft.Truncate.Value", Vec::new());
@@ -167,7 +170,7 @@ pub(super) fn statement(line: &[u8]) -> Bytes {
     with_schema(if line.starts_with(b"{\"ddl\"") { &OTHER } else { &TRUNCATE }, line)
 }
 
-/// Of the `END` line of a transaction.
+/// Converts the `END` line of a transaction.
 pub(super) fn end(line: &[u8]) -> Bytes {
     static END: LazyLock<String> = LazyLock::new(|| {
         let fields = [

@@ -1,4 +1,4 @@
-//! Why a reader of a feed gets no further.
+//! The errors that stop the reader of a feed, with their HTTP status codes and stop codes.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,9 +9,9 @@ use crate::stop::StopCode;
 #[error("{detail}")]
 pub struct FeedError {
     pub kind: FeedErrorKind,
-    /// One line: what, and what to do. It names no server and no value, as readers get it.
+    /// One line that says what happened and what to do. Readers see it, so it names no server and no value.
     pub detail: String,
-    /// Where the reader could go on, at the price of what it misses.
+    /// A position at which the reader could continue, if it accepts missing some changes.
     pub position: Option<Box<FeedPosition>>,
     /// The `detail` without its advice for HTTP readers, if it has any. It is not sent to other nodes.
     #[serde(skip)]
@@ -21,22 +21,22 @@ pub struct FeedError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FeedErrorKind {
     NoSuchFeed,
-    /// The position is one of another instance.
+    /// The position belongs to another instance.
     Foreign,
-    /// The database does not have what the reader has read.
+    /// The database no longer has transactions that the reader has read.
     Lost,
     /// The position is older than all history.
     TooOld,
-    /// The next transaction cannot be given as lines.
+    /// The next transaction cannot be encoded as lines.
     Unreadable,
-    /// Ask again, or another node.
+    /// The reader should retry, or try another node.
     Unavailable,
-    /// It takes the database: ask the node that serves the instance.
+    /// The request needs the database, so the reader should try the node that serves the instance.
     Elsewhere,
 }
 
 impl FeedErrorKind {
-    /// The status of HTTP.
+    /// Returns the HTTP status code.
     pub const fn code(self) -> u16 {
         match self {
             FeedErrorKind::NoSuchFeed => 404,
@@ -48,7 +48,7 @@ impl FeedErrorKind {
         }
     }
 
-    /// The code of a feed whose sink gets no further for this.
+    /// Returns the stop code for a feed whose sink is stopped by this error.
     pub const fn stop_code(self) -> StopCode {
         match self {
             FeedErrorKind::Foreign | FeedErrorKind::Lost | FeedErrorKind::TooOld => {
@@ -61,7 +61,7 @@ impl FeedErrorKind {
         }
     }
 
-    /// Whether it may pass by itself.
+    /// Returns whether the error may clear without intervention.
     pub const fn passes(self) -> bool {
         self.code() == 503
     }
@@ -83,7 +83,8 @@ impl FeedError {
         FeedError { detail: format!("{}. {advice}", self.detail), without_advice: Some(self.detail), ..self }
     }
 
-    /// What happened, for a sink, whose operator needs other advice than a reader.
+    /// Returns what happened without the advice for HTTP readers, because the operator of a sink needs
+    /// different advice.
     pub fn cause(&self) -> &str {
         self.without_advice.as_deref().unwrap_or(&self.detail)
     }

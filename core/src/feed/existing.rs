@@ -1,16 +1,18 @@
-//! Rows that were there before a reader began.
+//! Merges a table's existing rows into a feed, for a reader that starts with a copy.
 //!
-//! As in a [copy](crate::copy), a chunk is read after a write that makes everything visible that the reader has. The reader
-//! then continues to the chunk's `high`, where the chunk is sent. Until the copy ends, each side of a change is treated by its key:
+//! As in a [copy](crate::copy), each chunk is read after a write that makes all changes that the reader has
+//! received visible. The reader then continues to the chunk's `high`, where the chunk is sent. Until the copy
+//! ends, the before and after images of a change are each handled by their key:
 //!
-//! | the key is | the change is |
+//! | The key is | The change is |
 //! |---|---|
 //! | at or before the cursor | sent |
-//! | in the range of the chunk that waits | applied to the chunk |
-//! | further on | left out, because a later chunk will have its result |
+//! | in the range of the waiting chunk | applied to the chunk |
+//! | after that range | omitted, because a later chunk will contain its result |
 //!
-//! So a row arrives once, and every change after that finds the row that the reader has. Where that is not possible, the
-//! cursor says so ([`Changelog`]): all changes are sent, and a chunk only omits the rows that changed while it waited.
+//! Each row therefore arrives once, and every later change applies to the row that the reader has. When that
+//! cannot be guaranteed, the cursor records it ([`Changelog`]). All changes are then sent, and a chunk omits
+//! only the rows that changed while it waited.
 
 mod held;
 mod order;
@@ -30,25 +32,25 @@ use crate::tables::TableName;
 use held::{HeldChunk, ReleasedChunk};
 use order::{KeyOrder, SortKey};
 
-/// What one read gave.
+/// The result of one read of existing rows.
 #[derive(Debug)]
 pub struct ExistingChunk {
-    /// None: it only found that a table is gone, or that none is left.
+    /// The rows, or `None` if the read only found that a table is gone or that no table is left.
     pub rows: Option<Delivery>,
     /// The table that was read, even if it had no more rows.
     pub table: Option<TableVersion>,
-    /// Parallel to the rows.
+    /// The key of each row, in the same order.
     pub keys: Vec<KeyCursor>,
-    /// None: all tables are read.
+    /// Where the next read starts, or `None` if all tables have been read.
     pub next: Option<CopyCursor>,
-    /// The read saw no change behind this.
+    /// The read saw no change after this SCN.
     pub high: Scn,
 }
 
-/// How far one reader's copy is.
+/// The progress of one reader's copy.
 #[derive(Debug)]
 pub(super) struct FeedCopy {
-    /// What the reader's position says. It never has the key of a row that a `where` filter hides.
+    /// The cursor in the reader's position. It never has the key of a row that a `where` filter hides.
     sent: CopyCursor,
     /// The key after which the next chunk of that table is read. The filter hides all rows between the two.
     read: Option<KeyCursor>,
@@ -77,7 +79,8 @@ impl FeedCopy {
         &self.sent
     }
 
-    /// Where the next chunk is to be read, and whether the tables must be listed again. None: a chunk is waiting.
+    /// Returns where to read the next chunk, and whether the tables must be listed again. Returns `None`
+    /// while a chunk is waiting.
     pub fn wants_chunk(&mut self) -> Option<(CopyCursor, bool)> {
         let cursor = || CopyCursor { key: self.read.clone(), ..self.sent.clone() };
         let cursor = self.held.is_none().then(cursor)?;
@@ -112,7 +115,8 @@ impl FeedCopy {
         }
     }
 
-    /// The next epoch may still bring what the server had when the chunk was read.
+    /// Drops a waiting chunk from an earlier epoch, because the new epoch may still deliver changes that the
+    /// chunk already contains.
     pub fn epoch_is(&mut self, epoch: u32) {
         self.held.take_if(|held| held.chunk.high.epoch < epoch);
     }
@@ -146,7 +150,7 @@ impl FeedCopy {
         self.held.as_mut().map_or(Ok(()), |held| held.note(changes)).map(|()| placed)
     }
 
-    /// Places the changes of the current table. None: the order of their keys is not known.
+    /// Places the changes of the current table. Returns `None` if the order of their keys is not known.
     fn place_in_table(&mut self, changes: &Delivery, placed: &mut PlacedChanges) -> Option<()> {
         let is_current = |table: &&Arc<TableVersion>| table.name == self.sent.table;
         let mut versions = changes.tables.iter().filter(is_current).peekable();
@@ -203,7 +207,7 @@ impl FeedCopy {
         Some(DueChunk { rows, keys, next })
     }
 
-    /// Moves on after a chunk of which the reader gets the rows `shown`. None: the copy has ended.
+    /// Advances past a chunk of which the reader gets the rows `shown`. Returns `None` if the copy has ended.
     pub fn after(mut self, chunk: DueChunk, shown: &[Arc<Delivery>]) -> Option<FeedCopy> {
         let next = chunk.next?;
         if next.key.is_none() {
@@ -218,7 +222,7 @@ impl FeedCopy {
     }
 }
 
-/// A chunk whose place among the changes has come.
+/// A chunk that is due to be sent.
 #[derive(Debug)]
 pub(super) struct DueChunk {
     pub rows: Vec<Delivery>,

@@ -1,26 +1,27 @@
-//! Feeds: what an instance's tables go through, change by change, as lines of JSON in Debezium's envelope.
+//! The logic of feeds (change data capture). A feed is the stream of changes to some of an instance's tables,
+//! as lines of JSON in Debezium's envelope.
 //!
-//! The reader keeps its [position](position::FeedPosition), and nodes keep nothing of it. Whole transactions only: each
-//! ends with a line that has the position behind it.
+//! The reader stores its own [position](position::FeedPosition), and nodes keep no state for it. A feed
+//! contains only whole transactions, and each ends with a line that has the position after it.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `position` | where a reader is |
-//! | `error` | why it gets no further |
-//! | `captured` | since when the event buffer has the tables of a feed |
-//! | `cascades` | which changes made the server change other rows without logging them |
-//! | `seek` | finds a position again in the binlog of another server |
-//! | `failover` | translates a position of another site |
-//! | `value`, `connect` | values as JSON, and Kafka Connect's schema of them |
-//! | `change` | changes as typed values, and the trait for encoding them |
-//! | `output`, `envelope` | the encoding of changes as lines of JSON |
-//! | `select` | what a feed has of a frame, and what its readers may not see |
-//! | `existing` | rows that were there before, on their way to their place among the changes |
-//! | `engine` | turns frames into typed changes, and passes them to an encoder |
-//! | `outbox` | lines as messages of a queue, and how far those are sent |
-//! | `batching` | which messages are sent together, and which one a sink has rejected |
-//! | `topics` | the topic of each table, and which keys must name their table |
-//! | `ration` | the processor time of readers while a channel catches up |
+//! | `position` | A reader's position. |
+//! | `error` | The errors that stop a reader. |
+//! | `captured` | Records from which SCN the event buffer has a feed's tables. |
+//! | `cascades` | Finds changes that caused unlogged cascades. |
+//! | `seek` | Finds a position again in the binlog of another server. |
+//! | `failover` | Translates a position of another site. |
+//! | `value`, `connect` | Encode values as JSON, and add Kafka Connect's schemas. |
+//! | `change` | Changes as typed values, and the trait for encoding them. |
+//! | `output`, `envelope` | Encode changes as lines of JSON. |
+//! | `select` | Decides which tables and statements a reader may see. |
+//! | `existing` | Merges existing rows into the changes. |
+//! | `engine` | Turns frames into typed changes, and passes them to an encoder. |
+//! | `outbox` | Turns lines into messages for a sink, and tracks which are sent. |
+//! | `batching` | Forms batches of messages, and finds the one that a sink has rejected. |
+//! | `topics` | Chooses each table's topic, and which keys must name their table. |
+//! | `throttle` | Limits the CPU time of readers while a channel catches up. |
 
 pub mod batching;
 pub mod captured;

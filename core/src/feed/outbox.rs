@@ -1,4 +1,5 @@
-//! Lines as the messages of a queue, and how far those are sent.
+//! Turns the lines of a feed into messages for a sink such as Kafka, queues them until they are sent, and
+//! tracks the sink's progress.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -16,10 +17,11 @@ use super::value::json;
 use crate::catalog::TableVersion;
 use crate::tables::TableFilter;
 
-/// How far a sink has come. Brokers and the site's group keep it as JSON.
+/// How far a feed has been sent to its sink. Brokers and the site's Raft group store it as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SinkProgress {
-    /// How often an operator has moved the feed: progress from before that counts no more.
+    /// How many times an operator has moved the feed's position. Progress from before the last move is
+    /// ignored.
     pub moves: u64,
     pub position: FeedPosition,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -36,7 +38,8 @@ impl SinkProgress {
         serde_json::to_string(self).expect("plain data is always JSON")
     }
 
-    /// Where to go on, given what the sink has `committed`. None: it `must_have` something, and has lost it.
+    /// Returns where to resume, given the progress that the sink has `committed`. Returns `None` if the sink
+    /// `must_have` progress but has lost it.
     pub fn or_committed(self, committed: Option<SinkProgress>, must_have: bool) -> Option<SinkProgress> {
         // A site that has lost all its disks counts from 0 again.
         match committed.filter(|committed| committed.moves == self.moves || self.moves == 0) {
@@ -48,24 +51,26 @@ impl SinkProgress {
     }
 }
 
-/// Of the transaction behind the position.
+/// How much of the transaction after the position has been sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartlySent {
     pub transaction: String,
     pub records: u64,
-    /// Of the feed's tables and transforms. Under others it has other records, and begins again.
+    /// The digest of the feed's tables and transforms. If they change, the transaction has different records
+    /// and is sent again from its start.
     pub digest: u64,
 }
 
-/// Where lines go, and how. Topics are templates, with `{instance}` and `{feed}` filled in already.
+/// The topics and format of a feed's messages. Topics are templates in which `{instance}` and `{feed}` are
+/// already filled in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Routing {
-    /// Of rows; may have `{schema}` and `{table}`.
+    /// The topic for rows. It may contain `{schema}` and `{table}`.
     pub topic: String,
-    /// None: they are left out.
+    /// The topic for statements, or `None` to omit them.
     pub statements: Option<Arc<str>>,
     pub ends: Option<Arc<str>>,
-    /// Deletes are followed by tombstones, and topics have Kafka's characters alone.
+    /// Deletes are followed by tombstones, and topic names use only the characters that Kafka allows.
     pub is_kafka: bool,
     /// Each key and value goes with its schema for Kafka Connect.
     pub has_schema: bool,
@@ -84,11 +89,11 @@ pub struct QueueMessage {
     pub id: String,
 }
 
-/// Goes out at once.
+/// Messages that are sent together.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OutgoingBatch {
     pub messages: Vec<QueueMessage>,
-    /// Once they are sent.
+    /// The progress after the messages have been sent.
     pub progress: SinkProgress,
 }
 
@@ -106,7 +111,7 @@ enum Reaches {
 
 /// Where the rows of a table go, and in what form.
 struct TableRoute {
-    /// Keeps the address that it is found by from being used again.
+    /// Keeps the table alive, because its address is the key of this route and must not be reused.
     _table: Arc<TableVersion>,
     topic: Arc<str>,
     /// The members that end each key where other tables share the topic, with the closing brace.
@@ -114,7 +119,7 @@ struct TableRoute {
     connect: Option<ConnectTable>,
 }
 
-/// Chunks bring a table version each.
+/// The limit on cached routes. It is needed because each chunk brings its own table version.
 const ROUTES_MAX: usize = 4_096;
 
 pub struct Outbox {
@@ -122,10 +127,10 @@ pub struct Outbox {
     /// See [`Outbox::for_tables`].
     feeds: Vec<TableFilter>,
     digest: u64,
-    /// Ids of what an operator has skipped.
+    /// The ids of the messages that an operator has skipped.
     skipped: BTreeSet<String>,
     progress: SinkProgress,
-    /// What was sent in part when this began.
+    /// The transaction that was partly sent when this outbox was created.
     resumed: Option<PartlySent>,
     routes: HashMap<usize, TableRoute>,
     waiting: VecDeque<WaitingLine>,
@@ -152,18 +157,18 @@ impl Outbox {
         &self.progress
     }
 
-    /// Lines and bytes that wait.
+    /// Returns the number of waiting lines and their size in bytes.
     pub fn waiting(&self) -> (usize, usize) {
         (self.waiting.len(), self.bytes)
     }
 
-    /// How many of the first so many lines are of whole transactions.
+    /// Returns how many of the first `lines` lines belong to complete transactions.
     pub fn whole(&self, lines: usize) -> usize {
         let ends = |line: &WaitingLine| !matches!(line.reaches, Reaches::Record(_));
         self.waiting.iter().take(lines).rposition(ends).map_or(0, |last| last + 1)
     }
 
-    /// How many lines wait before the message with this id; None: it does not wait.
+    /// Returns how many lines wait before the message with this id, or `None` if it is not in the outbox.
     pub fn before(&self, id: &str) -> Option<usize> {
         self.waiting.iter().position(|line| line.message.as_ref().is_some_and(|message| message.id == id))
     }
@@ -232,7 +237,8 @@ impl Outbox {
         QueueMessage { topic: route.topic.clone(), key, value: Some(value), id: row.id.to_string() }
     }
 
-    /// The first so many lines that wait. They go on waiting until they are [sent](Outbox::sent).
+    /// Returns the first `lines` waiting lines as a batch. They stay in the outbox until they are
+    /// [sent](Outbox::sent).
     pub fn batch(&self, lines: usize) -> OutgoingBatch {
         let (mut messages, mut progress) = (Vec::new(), self.progress.clone());
         let (mut position, mut record) = (None, None);

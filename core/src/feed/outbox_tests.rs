@@ -1,4 +1,4 @@
-//! Lines as consumers of a sink get them.
+//! Tests the messages that consumers of a sink receive for the lines of a feed.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

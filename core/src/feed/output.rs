@@ -1,4 +1,4 @@
-//! Lines of a feed, as many as go out at once.
+//! The buffer into which a feed's JSON lines are encoded before they are sent together.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -6,22 +6,23 @@ use std::sync::Arc;
 use super::position::FeedPosition;
 use crate::catalog::TableVersion;
 
-/// No more lines are added to so many bytes.
+/// No more lines are added once the buffer has this many bytes.
 const FULL_BYTES: usize = 256 << 10;
 
 #[derive(Debug, Default)]
 pub struct FeedOutput {
     /// Whole lines.
     pub bytes: Vec<u8>,
-    /// Rows and statements among them.
+    /// How many of the lines are rows or statements.
     pub records: u64,
-    /// What each line is, for who sends them one by one; None: nobody asks.
+    /// A description of each line, for sinks that send lines as separate messages. If it is `None`, none are
+    /// collected.
     pub lines: Option<Vec<OutputLine>>,
 }
 
 #[derive(Debug, Clone)]
 pub struct OutputLine {
-    /// Without its newline.
+    /// The line's range in the buffer, without its newline.
     pub bytes: Range<usize>,
     pub kind: LineKind,
 }
@@ -37,19 +38,20 @@ pub enum LineKind {
 #[derive(Debug, Clone)]
 pub struct RowLine {
     pub id: RecordId,
-    /// As the reader knows it.
+    /// The table after the feed's transforms.
     pub table: Arc<TableVersion>,
-    /// Where in the bytes its key is; None: the table has none.
+    /// The range of the row's key in the buffer, or `None` if the table has no key.
     pub key: Option<Range<usize>>,
     pub deletes: bool,
 }
 
-/// Names a row or a statement, whenever and wherever it is read.
+/// Identifies a row or a statement, whenever and wherever it is read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RecordId {
-    /// The transaction's id, and the place in it, from 1.
+    /// The transaction's id, and the record's number in the transaction, starting at 1.
     Change(Arc<str>, u64),
-    /// An existing row, by a hash of all it holds: it may be in another chunk the next time.
+    /// The hash of an existing row's contents. Its place cannot identify it, because it may be in another
+    /// chunk the next time.
     Existing(u128),
 }
 
@@ -67,7 +69,7 @@ impl FeedOutput {
         self.bytes.len() >= FULL_BYTES
     }
 
-    /// Ends the line that began there.
+    /// Ends the line that starts at offset `began`.
     pub(super) fn end_line(&mut self, began: usize, kind: impl FnOnce() -> LineKind) {
         if let Some(lines) = &mut self.lines {
             lines.push(OutputLine { bytes: began..self.bytes.len(), kind: kind() });

@@ -1,12 +1,15 @@
-//! Where a reader is. Clients and disks keep it, as text that needs no escaping in a url. Format 1:
+//! The position of a feed's reader, and its text form.
 //!
-//! | part, with dots between | example |
+//! Clients store positions as text that needs no escaping in a URL. Format 1 has these parts, separated by
+//! dots:
+//!
+//! | Part | Example |
 //! |---|---|
-//! | format; `2` once the reader has [failed over](FeedPosition::has_failed_over), with the same parts | `1` |
-//! | the instance's id, hexadecimal | `5d0c11aa` |
-//! | SCN of a transaction, without its row | `00001-0000000002-000000000001234` |
-//! | its GTID; `none` where there is none | `0-11-500` |
-//! | only while existing rows are to come: a [`CopyCursor`] as JSON, in base64 for urls | |
+//! | The format. It is `2`, with the same parts, once the reader has [failed over](FeedPosition::has_failed_over). | `1` |
+//! | The instance's id in hexadecimal. | `5d0c11aa` |
+//! | The SCN of a transaction, without its row number. | `00001-0000000002-000000000001234` |
+//! | The transaction's GTID, or `none`. | `0-11-500` |
+//! | Only while existing rows remain to be sent, a [`CopyCursor`] as JSON in URL-safe base64. | |
 
 use std::fmt;
 use std::io::{self, Write as _};
@@ -26,14 +29,14 @@ const FORMAT: &str = "1";
 const FORMAT_FAILED_OVER: &str = "2";
 const NO_GTID: &str = "none";
 
-/// Everything up to here (inclusive) was read.
+/// A position up to which (inclusive) a reader has read everything.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FeedPosition {
     pub instance: InstanceId,
     pub scn: Scn,
-    /// SCNs are places in one server's files: by this the transaction is known at another one.
+    /// Identifies the transaction at another server, because an SCN refers to the files of one server.
     pub gtid: Option<Gtid>,
-    /// None: no existing rows are to come.
+    /// The progress of the copy, or `None` if no existing rows remain to be sent.
     pub copy: Option<CopyCursor>,
     /// The reader may have a state of a row that only another site went through. So it also gets the changes that left a row
     /// of this instance as it was, such as an insert and a delete that were applied together.
@@ -46,7 +49,7 @@ pub struct FeedPosition {
 pub struct CopyCursor {
     /// All tables before this one are read.
     pub table: TableName,
-    /// Its rows up to this one are; None: none.
+    /// The key of the last row that was read from the table, or `None` if no row was.
     pub key: Option<KeyCursor>,
     pub changelog: Changelog,
 }
@@ -104,7 +107,8 @@ impl CopyCursor {
         CopyCursor::before(TableName::new("", ""))
     }
 
-    /// No name lies between a table's and this one, and no table has it.
+    /// Returns a cursor just after the table. Its name sorts directly after the table's, and no real table
+    /// can have it.
     pub fn behind(table: &TableName) -> CopyCursor {
         CopyCursor::before(TableName::new(table.schema.clone(), format!("{}\0", table.table)))
     }
@@ -136,7 +140,8 @@ pub enum FeedStart {
 )]
 pub struct NotAPosition(pub String);
 
-/// With zeros in front, which `write!` would add one by one: that was a quarter of the time for a small transaction.
+/// Appends a number with leading zeros. `write!` adds them one at a time, which costs a quarter of the time
+/// for a small transaction.
 pub(super) fn padded(out: &mut Vec<u8>, number: impl itoa::Integer, width: usize) {
     let mut digits = itoa::Buffer::new();
     let digits = digits.format(number).as_bytes();
@@ -190,7 +195,7 @@ impl FromStr for FeedPosition {
     type Err = NotAPosition;
 
     fn from_str(text: &str) -> Result<FeedPosition, NotAPosition> {
-        // Text that was cut may still be read, and stand for another place.
+        // A truncated position may still parse, and would then mean another position.
         let whole = parse(text).filter(|position| position.to_string() == text);
         whole.ok_or_else(|| NotAPosition(text.chars().take(200).collect()))
     }
@@ -222,7 +227,7 @@ fn one_gtid(text: &str) -> Option<Gtid> {
 impl FromStr for FeedStart {
     type Err = NotAPosition;
 
-    /// A position that was kept in a file may end as its lines do.
+    /// Ignores surrounding whitespace and a byte order mark, which a position read from a file may have.
     fn from_str(text: &str) -> Result<FeedStart, NotAPosition> {
         Ok(match text.trim_start_matches('\u{feff}').trim() {
             "now" => FeedStart::Now,
@@ -256,7 +261,7 @@ mod tests {
     /// Of `{"table":{"schema":"d","table":"t"},"key":{"order":"id int 0","values":[[55]]}}`.
     const CURSOR: &str = "eyJ0YWJsZSI6eyJzY2hlbWEiOiJkIiwidGFibGUiOiJ0In0sImtleSI6eyJvcmRlciI6ImlkIGludCAwIiwidmFsdWVzIjpbWzU1XV19fQ";
 
-    /// Clients have these on their disks.
+    /// Clients have stored positions in this format.
     #[test]
     fn positions_of_format_1_are_read_as_they_were_written() {
         for rest in [

@@ -1,25 +1,26 @@
-//! No reader may slow a channel. A low priority does not see to that: it leaves a thread a tenth of a processor, and one that
-//! only takes idle time still slows those that share its core or its caches.
+//! Limits the CPU time of feed readers, so that they cannot slow down replication.
 //!
-//! So while a channel catches up on a busy machine, the readers that are behind share a ration of processor time.
+//! A low thread priority is not enough. It still leaves a thread a tenth of a processor, and even a thread
+//! that uses only idle time slows those that share its core or caches. So while a channel catches up on a
+//! busy machine, all lagging readers share one budget of CPU time.
 
 use std::time::Duration;
 
-/// The ration is one part in so many of the processors' time.
+/// The budget is one in this many parts of the total CPU time.
 const PARTS: u32 = 50;
-/// However many they are, each reader goes on so often.
+/// No reader pauses for longer than this, however many readers there are.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// What the processors have done since the system began, in ticks.
+/// The CPU time since the system started, in clock ticks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProcessorTicks {
-    /// For others than those of low priority.
+    /// The ticks used by everything except low-priority threads.
     busy: u64,
     all: u64,
 }
 
 impl ProcessorTicks {
-    /// From the first line of `/proc/stat`; proc_stat(5).
+    /// Parses the first line of `/proc/stat`. See proc_stat(5).
     pub fn parse(stat: &str) -> Option<ProcessorTicks> {
         let mut ticks = stat.lines().next()?.strip_prefix("cpu ")?.split_whitespace().map(str::parse::<u64>);
         let [user, nice, system, idle, waiting, hard, soft] = [(); 7].map(|()| ticks.next()?.ok());
@@ -27,17 +28,18 @@ impl ProcessorTicks {
         Some(ProcessorTicks { busy, all: busy + nice? + idle? + waiting? })
     }
 
-    /// A channel on a machine that is half idle waits for its line or its target, and readers take nothing from it.
+    /// Returns whether the machine was more than half busy. Otherwise a channel is limited by its network or
+    /// its target, and readers do not slow it.
     pub fn were_busy_since(self, before: ProcessorTicks) -> bool {
         2 * self.busy.saturating_sub(before.busy) > self.all.saturating_sub(before.all)
     }
 }
 
-/// Of all readers of a node. Times count from any one moment.
+/// The CPU budget that all readers of a node share. Times are measured from any fixed moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReaderRation {
     processors: u32,
-    /// Until then it is used up.
+    /// The budget is used up until this time.
     spent_until: Duration,
 }
 
@@ -46,7 +48,7 @@ impl ReaderRation {
         ReaderRation { processors: processors.max(1), spent_until: Duration::ZERO }
     }
 
-    /// A reader has taken so much processor time. Gives how long it is to pause.
+    /// Records that a reader has used `taken` of CPU time, and returns how long it must pause.
     pub fn spend(&mut self, now: Duration, taken: Duration) -> Duration {
         let pause = (self.spent_until.saturating_sub(now) + taken * PARTS / self.processors).min(PAUSE_MAX);
         self.spent_until = now + pause;

@@ -1,8 +1,11 @@
-//! Finds a reader's position in a history that does not have its SCN: the node that served it had come further in the files
-//! of a server than the one that went on at the next server, where those transactions came again under new SCNs.
+//! Finds a feed reader's position by GTID, when the history does not contain its SCN.
 //!
-//! The transaction is known by its GTID. What stands before it is taken for read, as replicas commit in their source's order.
-//! MariaDB promises that order only within one GTID domain, so a position near transactions of another domain is refused.
+//! This happens after a database failover. The reader's node had read further in the old server's binlog than
+//! the node that continued at the new server, where the same transactions got new SCNs.
+//!
+//! Everything before the reader's transaction counts as read, because replicas commit in their source's
+//! order. MariaDB guarantees that order only within one GTID domain, so a position near transactions of
+//! another domain is refused.
 
 use crate::gtid::Gtid;
 use crate::scn::Scn;
@@ -12,13 +15,14 @@ use crate::transaction::{Body, TransactionHeader};
 pub enum Sought {
     /// This is the transaction.
     Found,
-    /// It may still come.
+    /// The wanted transaction may still follow.
     Further,
-    /// It would have come before this one.
+    /// The wanted transaction would have come before this one.
     Lost,
 }
 
-/// What the next transaction says of the one with this GTID. `server_id` is of the server that it was captured from.
+/// Compares the next transaction with the wanted GTID. `server_id` identifies the server that it was captured
+/// from.
 pub fn seek(wanted: &Gtid, next: &TransactionHeader, server_id: Option<u32>) -> Sought {
     let Some(gtid) = &next.gtid else { return Sought::Further };
     let order = match (gtid, wanted) {
@@ -39,7 +43,8 @@ pub fn seek(wanted: &Gtid, next: &TransactionHeader, server_id: Option<u32>) -> 
     }
 }
 
-/// Weft writes its heartbeat only to a primary, and a primary takes nothing more from the one before it.
+/// Returns whether the transaction proves that its server was promoted. Weft writes heartbeats only to a
+/// primary, and a primary applies nothing more from its predecessor.
 fn shows_promotion(next: &TransactionHeader, server_id: Option<u32>) -> bool {
     matches!(next.body, Body::Heartbeat { .. }) && Some(next.server_id) == server_id
 }
@@ -79,7 +84,8 @@ impl<'a> GtidSearch<'a> {
         }
     }
 
-    /// Takes the next transaction. `server_id` is of the server that it was captured from. None: the search continues.
+    /// Takes the next transaction. `server_id` identifies the server that it was captured from. Returns
+    /// `None` while the search continues.
     pub fn take(&mut self, next: &TransactionHeader, server_id: Option<u32>) -> Option<SearchResult> {
         let Gtid::MariaDb(wanted) = self.wanted else {
             return match seek(self.wanted, next, server_id) {
@@ -103,7 +109,7 @@ impl<'a> GtidSearch<'a> {
         self.result().filter(|_| self.other_domain.is_some())
     }
 
-    /// The result if no more transactions come. None: the transaction was not found.
+    /// Returns the result if no more transactions come, or `None` if the transaction was not found.
     pub fn result(&self) -> Option<SearchResult> {
         let scn = self.found?;
         Some(self.other_domain.map_or(SearchResult::Found(scn), |domain| SearchResult::Unordered { domain }))

@@ -1,4 +1,5 @@
-//! What a reader gets of an instance's changes, and what it may not see.
+//! Decides which tables and DDL statements the reader of a feed receives. It withholds the text of a
+//! statement that could reveal masked or excluded data.
 
 mod named;
 
@@ -19,12 +20,13 @@ use crate::unverified::DoubtCause;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FeedView {
     pub name: String,
-    /// Full name.
+    /// The instance's full name.
     pub instance: String,
-    /// By the instance's names.
+    /// The feed's tables, by their names at the instance.
     pub tables: TableFilter,
     pub transforms: Transforms,
-    /// Only these of them, by the names that the reader knows; None: all.
+    /// The subset of the tables that the reader asked for, by their names after the transforms. `None` means
+    /// all of them.
     pub narrowed: Option<TableFilter>,
     /// All instances, by id and full name.
     pub origins: Vec<(InstanceId, String)>,
@@ -33,7 +35,8 @@ pub struct FeedView {
 /// A statement, as far as the reader may see it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShownStatement {
-    /// None: it mentions a table that the reader does not get, or gets with a transform.
+    /// The statement's text, or `None` if it mentions a table that the reader does not get or gets with a
+    /// transform.
     pub text: Option<String>,
     /// The default schema of the session, if there is a text and the feed has tables in that schema.
     pub schema: Option<String>,
@@ -44,7 +47,7 @@ pub struct ShownStatement {
     pub unverified: Option<DoubtCause>,
     pub truncates: bool,
     pub is_destructive: bool,
-    /// None: it was run here first.
+    /// The instance where the statement first ran, or `None` if that is the feed's own instance.
     pub origin: Option<InstanceId>,
 }
 
@@ -68,12 +71,13 @@ impl ShownStatement {
 pub enum StatementShows {
     Nothing,
     Statement(ShownStatement),
-    /// Rows were changed, and the binlog does not say how. In a clause: the statement itself would show values.
+    /// Rows were changed without row events. The text is a clause that describes this, because the statement
+    /// itself could reveal values.
     RowsAreMissing(String),
 }
 
 impl FeedView {
-    /// For a server that compares names so.
+    /// Adapts the view to the way in which the server compares table names.
     #[must_use]
     pub fn comparing(mut self, names: NameCase) -> FeedView {
         self.transforms.list.iter_mut().for_each(|one| one.table = names.name(one.table.clone()));
@@ -90,12 +94,13 @@ impl FeedView {
         self.transforms.of(table).map_or(table, |transform| transform.target())
     }
 
-    /// None: no instance of the configuration has this id.
+    /// Returns the full name of the instance with this id, or `None` if it is not configured.
     pub fn origin(&self, id: InstanceId) -> Option<&str> {
         self.origins.iter().find(|(known, _)| *known == id).map(|(_, name)| name.as_str())
     }
 
-    /// The same wherever the lines of a transaction are.
+    /// Returns a hash of the tables and transforms. Views with the same digest produce the same lines for a
+    /// transaction.
     pub fn digest(&self) -> u64 {
         xxh3_64(format!("{:?} {:?}", self.tables, self.transforms).as_bytes())
     }

@@ -1,4 +1,4 @@
-//! A table `d.t` whose changes become frames, and a reader of them who is cut off at any line.
+//! Tests the feed engine on the changes of a table `d.t`, with a reader that may disconnect at any line.
 
 mod encoders;
 
@@ -69,7 +69,7 @@ fn frame(number: usize, body: Body, raw: Bytes) -> Transaction {
     Transaction { header, raw }
 }
 
-/// As an instance captures them whose table no channel has.
+/// Builds a frame as capture does for a table that is in no channel.
 fn changes(number: usize, changes: &[(Option<Row>, Option<Row>)], ledger: &mut Ledger) -> Transaction {
     let mut events = table_map(0, 9);
     for (before, after) in changes {

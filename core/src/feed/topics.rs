@@ -1,8 +1,8 @@
-//! The topic of a table's rows, and whether their keys must name the table.
+//! Chooses the topic for a table's rows at a sink, and decides whether their keys must name the table.
 //!
-//! Two tables must never have the same key in the same topic, or the tombstone of one deletes the row of the other.
-//! Tables can be created at any time, so the answer depends on the tables that the configuration allows, not on those
-//! that exist. Every node therefore gives the same answer, whenever it is asked.
+//! Two tables must never have the same key in the same topic, or the tombstone of one deletes the row of the
+//! other. Tables can be created at any time, so the choice depends on the tables that the configuration
+//! allows, not on those that exist. Every node therefore makes the same choice at any time.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -94,7 +94,8 @@ impl TopicNaming<'_> {
         globs.filter(|glob| !other_is_in_topic || may_be_alike(glob[other])).map(|glob| glob[part]).collect()
     }
 
-    /// The globs that take tables in, but for single tables that are taken out again, as renamed ones are.
+    /// Returns the globs that include tables, except for single tables that are excluded again, as renamed
+    /// ones are.
     fn globs(&self) -> impl Iterator<Item = &str> {
         self.feeds.iter().flat_map(|feed| {
             let is_taken_out = |glob: &str| feed.globs.iter().any(|out| out.strip_prefix('!') == Some(glob));
@@ -105,7 +106,8 @@ impl TopicNaming<'_> {
         })
     }
 
-    /// Which part of the name comes first in the template, and the text between the two. None: one is missing.
+    /// Returns which part of the name comes first in the template, and the text between the two. Returns
+    /// `None` if a part is missing.
     fn separator(&self) -> Option<(usize, String)> {
         let places = [self.template.find(VARIABLES[0])?, self.template.find(VARIABLES[1])?];
         let first = usize::from(places[1] < places[0]);

@@ -1,4 +1,5 @@
-//! Values as JSON: as Debezium's MySQL connector gives them by default, but never inexact. `docs/reference/types.md` has the table.
+//! Encodes column values as JSON for feeds. The encoding follows the defaults of Debezium's MySQL connector,
+//! but never loses precision. `docs/reference/types.md` lists each type.
 
 use std::io::Write as _;
 
@@ -108,7 +109,7 @@ fn bytes(out: &mut Vec<u8>, bytes: &[u8], form: BytesForm) -> Result<(), Malform
     Ok(())
 }
 
-/// Most texts have nothing to escape, which is seen of many bytes at once.
+/// Appends a JSON string. Most strings need no escaping, which a vectorized check detects quickly.
 fn string(out: &mut Vec<u8>, text: &str) {
     if text.bytes().fold(false, |any, byte| any | (byte < b' ') | (byte == b'"') | (byte == b'\\')) {
         return json(out, text);
@@ -129,7 +130,7 @@ fn base64(out: &mut Vec<u8>, bytes: &[u8], zeros: usize) {
 fn geometry(out: &mut Vec<u8>, bytes: &[u8], is_point: bool) {
     let (srid, wkb) = bytes.split_first_chunk().unwrap_or((&[0; 4], &[]));
     out.push(b'{');
-    // Behind the order of bytes, which servers keep as little-endian, and the type.
+    // The coordinates follow the byte order flag, which servers store as little-endian, and the type.
     if let Some(([x, y], [])) = wkb.get(5..).filter(|_| is_point).map(<[u8]>::as_chunks) {
         for (name, coordinate) in [("\"x\":", x), ("\"y\":", y)] {
             out.extend_from_slice(name.as_bytes());

@@ -1,4 +1,5 @@
-//! A chunk that waits for its place among the changes.
+//! Holds a chunk of existing rows until the feed's reader reaches the chunk's SCN, and applies the changes
+//! that arrive in the meantime to it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,9 +25,9 @@ const ROW_OVERHEAD_BYTES: usize = 128;
 #[derive(Debug)]
 pub(super) struct HeldChunk {
     pub chunk: ExistingChunk,
-    /// Of its rows that have not changed.
+    /// The keys of the chunk's rows that have not changed.
     standing: HashSet<KeyHash>,
-    /// The key that the chunk's range ends with (inclusive); None: the range goes to the end of the table.
+    /// The last key of the chunk's range (inclusive), or `None` if the range extends to the end of the table.
     pub end: Option<SortKey>,
     changed: Option<ChangedRows>,
 }
@@ -44,7 +45,7 @@ struct ChangedRows {
     bytes: usize,
 }
 
-/// A chunk whose place has come.
+/// A chunk that is due to be sent.
 #[derive(Debug)]
 pub(super) struct ReleasedChunk {
     /// The rows that did not change, and then those that did.
@@ -60,7 +61,8 @@ impl HeldChunk {
         HeldChunk { standing, chunk, end, changed: None }
     }
 
-    /// Drops the rows that these changes touch. Rows of feeds come without keys.
+    /// Drops the rows that these changes touch. The keys are computed, because the rows of feeds are captured
+    /// without them.
     pub fn note(&mut self, changes: &Delivery) -> Result<(), Malformed> {
         let Some(rows) = changes.transaction.rows() else { return Ok(()) };
         for (index, table) in (0..).zip(&changes.tables) {
@@ -86,7 +88,8 @@ impl HeldChunk {
         }
     }
 
-    /// Keeps the image after a change, to be sent with the chunk. False: it cannot be kept, and the chunk is of no use.
+    /// Stores the image after a change, to be sent with the chunk. Returns `false` if it cannot be stored,
+    /// and the chunk must then be read again.
     pub fn keep(&mut self, key: SortKey, changes: &Delivery, row: &RowStamp) -> bool {
         self.remove(&key);
         let (frame, at) = (&changes.transaction, usize::from(row.table));
@@ -106,7 +109,8 @@ impl HeldChunk {
             && (changed.bytes <= CHANGED_BYTES_MAX || changed.images.len() == 1)
     }
 
-    /// The rows of the chunk's range as they are now. None: the key of a changed row cannot be written as a cursor.
+    /// Returns the current rows of the chunk's range, or `None` if the key of a changed row cannot be written
+    /// as a cursor.
     pub fn release(self, order: Option<&KeyOrder>) -> Option<ReleasedChunk> {
         let ExistingChunk { rows, mut keys, .. } = self.chunk;
         let Some(mut read) = rows else { return Some(ReleasedChunk { rows: Vec::new(), keys }) };

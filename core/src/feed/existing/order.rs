@@ -1,4 +1,5 @@
-//! The order in which the server reads a table's rows, so that a change can be placed before or after a cursor.
+//! Reproduces the order in which the server sorts a table's primary key, so that a feed can tell whether a
+//! changed row is before or after the cursor of its copy.
 
 use crate::binlog::bytes_form::BytesForm;
 use crate::binlog::image::{STRING, Values, real_type};

@@ -1,17 +1,18 @@
-//! The stretches of history in which a report is searched, the newest first. History can only be read forwards.
+//! Divides an instance's history into ranges, newest first, in which a feed failover searches for a progress
+//! report. Ranges are needed because history can only be read forwards.
 
 use crate::scn::Scn;
 
 const FIRST_BYTES: u64 = 4 << 10;
 const STRETCH_BYTES_MAX: u64 = 16 << 20;
-/// The greatest `max_binlog_size`. The last stretch of a file includes whatever follows.
+/// The largest `max_binlog_size`. The last range of a file includes whatever follows.
 const FILE_BYTES: u64 = 1 << 30;
 /// Where the first event of a binlog file starts.
 const FILE_START: u64 = 4;
 
 #[derive(Debug)]
 pub struct Lookback {
-    /// The next stretch ends here.
+    /// The next range ends at this SCN.
     end: Scn,
     bytes: u64,
     /// The event buffer has everything after this SCN.
@@ -26,12 +27,13 @@ impl Lookback {
         Lookback { end: tip, bytes: FIRST_BYTES, buffered, first, has_found_file: true }
     }
 
-    /// Notes that the last stretch had a transaction.
+    /// Records that the last range had a transaction.
     pub fn found_transaction(&mut self) {
         self.has_found_file = true;
     }
 
-    /// The next stretch, after the first SCN and up to the second. None: all history has been searched.
+    /// Returns the next range, with an exclusive start and an inclusive end, or `None` if all history has
+    /// been searched.
     pub fn earlier(&mut self) -> Option<(Scn, Scn)> {
         let end = Some(self.end).filter(|end| *end > self.first)?;
         let file_before = end.log_index.checked_sub(1).filter(|index| *index > 0);

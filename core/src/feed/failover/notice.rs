@@ -1,4 +1,5 @@
-//! What a reader is told when it continues at another site.
+//! The notice that the reader of a feed receives when it continues at another site. It lists the changes that
+//! the reader has and the new site may lack.
 
 use serde::Serialize;
 
@@ -24,7 +25,7 @@ pub struct UnreceivedChanges {
 }
 
 impl UnreceivedChanges {
-    /// Of the transactions after `after`, up to and including `read`.
+    /// Describes the transactions after `after`, up to and including `read`.
     pub fn new(origin: String, after: Scn, read: Scn) -> UnreceivedChanges {
         let first = Scn { log_pos: after.log_pos + 1, row: 0, ..after };
         UnreceivedChanges { origin, first, last: read.with_row(u32::MAX) }

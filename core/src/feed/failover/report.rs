@@ -1,10 +1,12 @@
-//! What an instance says about how far it has applied the others.
+//! The progress reports in heartbeats, which say how far an instance has applied the changes of the other
+//! instances. A feed failover uses them to translate positions between sites.
 //!
-//! Each heartbeat transaction has the instance's own report, and the newest one that it has heard of every other instance.
-//! So a site's binlog keeps what a lost site said. Format 1 is text, cut into rows of `weft.heartbeat` that are named
-//! `/feeds/0`, `/feeds/1` and so on. Earlier releases ignore those rows.
+//! Each heartbeat transaction has the instance's own report, and the newest report that it has received of
+//! every other instance. A site's binlog therefore keeps the last report of a lost site. Format 1 is text,
+//! split into rows of `weft.heartbeat` that are named `/feeds/0`, `/feeds/1` and so on. Earlier releases
+//! ignore those rows.
 //!
-//! | part | separated by | contents |
+//! | Part | Separator | Contents |
 //! |---|---|---|
 //! | the text | `;` | `1`, then the reports, the writer's own one first |
 //! | a report | `+` | its head, then its sources |
@@ -51,7 +53,7 @@ pub struct SourceProgress {
 }
 
 impl SourceProgress {
-    /// What is true of two directions from the same source.
+    /// Combines the progress of two directions from the same source into bounds that hold for both.
     #[must_use]
     pub fn with(self, other: SourceProgress) -> SourceProgress {
         SourceProgress {
@@ -119,7 +121,8 @@ pub fn to_rows<'a>(
     text.as_bytes().chunks(ROW_BYTES).enumerate().map(row).collect()
 }
 
-/// The reports in the rows of the heartbeat with this SCN. None: it has none that this release can read.
+/// Returns the reports in the rows of the heartbeat with this SCN, or `None` if it has none that this release
+/// can read.
 pub fn from_rows(rows: &[(String, String)], at: Scn) -> Option<Vec<ProgressReport>> {
     let parts: BTreeMap<usize, &str> = rows
         .iter()
@@ -138,7 +141,8 @@ pub fn from_rows(rows: &[(String, String)], at: Scn) -> Option<Vec<ProgressRepor
     Some(reports)
 }
 
-/// The reports in a frame, given its format description event. None: it is no heartbeat, or has none.
+/// Returns the reports in a frame, given its format description event, or `None` if it is not a heartbeat
+/// with reports.
 pub fn reports_in(frame: &Transaction, format: &[u8]) -> Option<Vec<ProgressReport>> {
     if !matches!(frame.header.body, Body::Heartbeat { .. }) {
         return None;
@@ -150,7 +154,7 @@ pub fn reports_in(frame: &Transaction, format: &[u8]) -> Option<Vec<ProgressRepo
 mod tests {
     use super::*;
 
-    /// Binlogs have these.
+    /// Existing binlogs contain this format.
     #[test]
     fn reports_of_format_1_are_read_as_they_were_written() {
         let scn = |log_pos| Scn::of_transaction(1, 2, log_pos);

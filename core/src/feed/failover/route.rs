@@ -1,12 +1,13 @@
-//! The way between two instances, and the translation of an SCN along it.
+//! Finds the path between two instances, and translates an SCN along it for a feed failover.
 //!
-//! One step goes to a neighbour. If `from` had applied `to` up to some SCN, then it had everything that `to` had at that SCN:
+//! Each step goes to a neighbour. If `from` had applied `to` up to some SCN, then it had everything that `to`
+//! had at that SCN:
 //!
-//! | the change came to `to` | why `from` had it |
+//! | The change came to `to` | Why `from` had it |
 //! |---|---|
 //! | from an application, or from a site for which `to` relays | `from` has applied it |
 //! | from `from` | it was at `from` first |
-//! | from a neighbour of both | it is not certain, so the SCN is lowered until `to` had received no more from there than `from` had applied |
+//! | from a neighbour of both | this is not certain, so the SCN is lowered until `to` had received no more from that neighbour than `from` had applied |
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -170,7 +171,8 @@ pub enum Untranslatable {
     NewPrimary(InstanceId),
 }
 
-/// An SCN on its way along a route. It needs the newest report that [fits](ScnTranslation::fits), again and again.
+/// The translation of an SCN along a route. The caller repeatedly supplies the newest report that
+/// [fits](ScnTranslation::fits).
 #[derive(Debug, Clone)]
 pub struct ScnTranslation {
     steps: VecDeque<RouteStep>,
@@ -182,13 +184,13 @@ pub struct ScnTranslation {
 }
 
 impl ScnTranslation {
-    /// None: it needs another report.
+    /// Returns the translated SCN, or `None` if another report is needed.
     pub fn result(&self) -> Option<Scn> {
         self.steps.is_empty().then_some(self.scn)
     }
 
-    /// The report among those of one heartbeat that is needed next, and whether it is early enough. If it is not, no later
-    /// one is. None: the heartbeat does not tell.
+    /// Returns the report of one heartbeat that is needed next, and whether it is early enough. If it is not,
+    /// no later report is. Returns `None` if the heartbeat has no usable report.
     pub fn fits<'a>(&self, reports: &'a [ProgressReport]) -> Option<(&'a ProgressReport, bool)> {
         let step = self.steps.front()?;
         let instance = if self.limits.is_empty() { step.from } else { step.to };
@@ -206,7 +208,8 @@ impl ScnTranslation {
         (is_late || has_shared).then_some((report, !is_late))
     }
 
-    /// Takes a report that fits. The newer it is, the fewer changes repeat. None: there is none.
+    /// Takes a report that fits, or `None` if there is none. The newer the report is, the fewer changes are
+    /// repeated.
     ///
     /// # Errors
     /// See [`Untranslatable`].

@@ -1,4 +1,5 @@
-//! The tables that a DDL statement mentions without changing them.
+//! Lists the tables that a DDL statement mentions without changing them, such as the parent of a foreign key.
+//! A feed shows the statement's text only if the reader may see all of them.
 
 use crate::binlog::sql::{SqlToken, SqlTokens};
 use crate::tables::TableName;
@@ -8,7 +9,8 @@ use crate::transaction::Ddl;
 const REMOTE_OPTIONS: [&str; 6] = ["CONNECTION", "TABNAME", "DBNAME", "SRCDEF", "TABLE_LIST", "REMOTE_TABLE"];
 const REMOTE_ENGINES: [&str; 3] = ["FEDERATED", "CONNECT", "SPIDER"];
 
-/// None: they cannot be listed, because the statement has a query or points to another server.
+/// Returns `None` if the tables cannot be listed, because the statement has a query or points to another
+/// server.
 pub(super) fn mentioned_tables(ddl: &Ddl) -> Option<Vec<TableName>> {
     let mut tables = mentioned_in(&ddl.statement, ddl)?;
     // With NO_BACKSLASH_ESCAPES, the texts end elsewhere.

@@ -1,4 +1,4 @@
-//! The same changes, as typed values and as the exact bytes of their JSON lines.
+//! Tests that the same changes give the expected typed values and the exact bytes of their JSON lines.
 
 use std::sync::Arc;
 
