@@ -1,14 +1,13 @@
-//! Cuts messages into sealed datagrams and puts them together again; refuses what is not meant for this
-//! life of the node, and what it heard before.
+//! Splits gossip messages into authenticated datagrams, reassembles them, and rejects replays.
 //!
-//! A datagram that was recorded and is sent again does no harm. Each names the life that it is meant for, a
-//! number drawn when that node started, and its own number within the sender's life: a node takes each once,
-//! and none that was said to the node that ran here before. What is left to who can record and hold back
-//! datagrams is to deliver them late, each once: a node that died meanwhile may look alive for as long as they
-//! last, and costs callers an attempt to connect. No clock takes part, so that a wrong one shuts nobody out.
+//! Each node draws a random incarnation number when it starts. A datagram names the incarnation that it is
+//! meant for, and has a sequence number within the sender's incarnation. A node accepts each datagram once,
+//! and none that was meant for an earlier incarnation. An attacker who records and holds back datagrams can
+//! only deliver each of them late, once. A node that has died may then look alive until they run out, which
+//! costs callers a connection attempt. No wall clock is used, so a wrong clock locks nobody out.
 //!
-//! To learn the life at an address a node knocks there; the answer carries it, and the address as it was
-//! dialled, since a host may answer from another one.
+//! To learn the incarnation at an address, a node sends a probe to it. The reply has the incarnation and the
+//! address as it was dialled, because a host may reply from another address.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -17,49 +16,49 @@ use std::time::Duration;
 use super::key::KeyRing;
 use super::packet::{BODY_BYTES_MAX, Life, Packet, PacketKind, Refused};
 
-/// Longest message: what 255 parts carry.
+/// The size limit of a message, which has at most 255 parts.
 pub const MESSAGE_BYTES_MAX: usize = BODY_BYTES_MAX * u8::MAX as usize;
-/// Who was not heard for so long is knocked at again, as another life may be there.
+/// An address that has been silent for this long is probed again, because its node may have restarted.
 const KNOCK_AFTER: Duration = Duration::from_secs(1);
-/// Addresses and lives that are remembered before old ones are forgotten.
+/// Old addresses and incarnations are evicted once this many are stored.
 const REMEMBERED_MAX: usize = 4096;
-/// What is forgotten first was not heard for so long.
+/// Eviction removes the entries that have been silent for this long.
 const FORGET_AFTER: Duration = Duration::from_secs(600);
-/// How far behind the newest a message may arrive.
+/// The replay window: how many sequence numbers a message may arrive after a newer one.
 const WINDOW: u64 = 64;
 
-/// What a datagram brought.
+/// The result of receiving a datagram.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Received {
     /// A whole message.
     Message(Vec<u8>),
-    /// Nothing to read; this goes back to where it came from.
+    /// There is no message, and this reply must be sent back to the sender.
     Answer(Vec<u8>),
-    /// Said to the node that ran here before; this tells the sender who is here now.
+    /// The datagram was meant for an earlier incarnation. This reply tells the sender the current one.
     Outdated(Vec<u8>),
-    /// Nothing yet.
+    /// No message is complete yet.
     Nothing,
 }
 
-/// One node's side of all conversations. `now` is the time since any fixed moment, by a clock that never goes
-/// back.
+/// One node's state for exchanging datagrams with all others. `now` is always the time since a fixed moment
+/// on a monotonic clock.
 #[derive(Debug)]
 pub struct Exchange {
     life: Life,
     number: u64,
-    /// Who is at an address, and when that was last heard.
+    /// The incarnation at each address, and when it was last heard from.
     at: HashMap<SocketAddr, (Life, Duration)>,
     senders: HashMap<Life, Sender>,
 }
 
-/// What was heard of one life.
+/// What has been received from one incarnation.
 #[derive(Debug, Default)]
 struct Sender {
     heard_at: Duration,
     newest: u64,
-    /// Bit `n`: message `newest - n` was taken.
+    /// Bit `n` is set if message `newest - n` was accepted.
     taken: u64,
-    /// The message under way. One suffices: each is said again in the next round, newer.
+    /// The message that is being reassembled. One is enough, because every gossip round sends a newer one.
     partial: Option<Partial>,
 }
 
@@ -70,13 +69,13 @@ struct Partial {
 }
 
 impl Exchange {
-    /// A node that begins; `life` was never drawn before.
+    /// Creates the state of a starting node. `life` must never have been used before.
     pub fn new(life: Life) -> Exchange {
         Exchange { life, number: 0, at: HashMap::new(), senders: HashMap::new() }
     }
 
-    /// The datagrams that take `message` to an address. Only a knock, if nobody is known to be there: the
-    /// message is lost then, as any may be.
+    /// Returns the datagrams that carry `message` to an address. If the incarnation at that address is
+    /// unknown, it returns only a probe and the message is lost, as any datagram may be.
     pub fn send(&mut self, now: Duration, keys: &KeyRing, to: SocketAddr, message: &[u8]) -> Vec<Vec<u8>> {
         let known = self.at.get(&to).copied();
         let mut datagrams = Vec::new();
@@ -98,10 +97,10 @@ impl Exchange {
         datagrams
     }
 
-    /// Takes a datagram that came from an address.
+    /// Processes a datagram from an address.
     ///
     /// # Errors
-    /// It is skipped.
+    /// The datagram is rejected, and the caller should skip it.
     pub fn receive(
         &mut self,
         now: Duration,
@@ -111,7 +110,7 @@ impl Exchange {
     ) -> Result<Received, Refused> {
         let packet = Packet::open(datagram, keys)?;
         if packet.from == self.life {
-            // Addresses of this node's former lives lead here.
+            // The addresses of this node's earlier incarnations lead back to this node.
             return Ok(Received::Nothing);
         }
         if packet.kind == PacketKind::Knock {
@@ -158,7 +157,7 @@ impl Exchange {
 }
 
 impl Sender {
-    /// The message that this packet completes.
+    /// Returns the message that this packet completes, if any.
     fn take(&mut self, packet: &Packet) -> Result<Option<Vec<u8>>, Refused> {
         let number = packet.number;
         if number <= self.newest {
@@ -189,7 +188,8 @@ impl Sender {
                 Some(Partial { number: packet.number, parts: vec![None; usize::from(packet.parts)] });
         }
         let partial = self.partial.as_mut().filter(|partial| partial.number == packet.number)?;
-        // Another count than the first part's: the sender's fault; the message never completes.
+        // If the part count differs from the first part's, the sender is faulty and the message never
+        // completes.
         *partial.parts.get_mut(usize::from(packet.part))? = Some(packet.body.to_vec());
         if partial.parts.iter().any(Option::is_none) {
             return None;

@@ -1,14 +1,15 @@
-//! What datagrams are sealed with.
+//! The keys that authenticate gossip datagrams. Each datagram ends with a seal, which is an HMAC of its
+//! contents.
 
 use std::fmt;
 
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 
-/// Bytes of a seal: HMAC-SHA256 (RFC 2104), whole.
+/// The length of a seal, which is an untruncated HMAC-SHA256 (RFC 2104).
 pub const SEAL_BYTES: usize = 32;
 
-/// Seals datagrams, and knows those that were sealed with it. Never printed.
+/// A key that creates and verifies seals. It is never printed.
 #[derive(Clone)]
 pub struct GossipKey(Hmac<Sha256>);
 
@@ -22,13 +23,13 @@ impl GossipKey {
         GossipKey(mac(&derive.finalize().into_bytes()))
     }
 
-    /// The key of a cluster without a token, whose nodes only hear programs of their own machine. It keeps
-    /// clusters apart and nobody out.
+    /// Returns the key of a cluster without a token, whose nodes listen only on their own machine. It
+    /// separates clusters, but provides no security.
     pub fn from_cluster(cluster: &str) -> GossipKey {
         GossipKey::from_token(b"", cluster)
     }
 
-    /// The key that one node made of chance and told the others over a link that is safe.
+    /// Returns a key that one node generated randomly and sent to the others over a secure connection.
     pub fn from_chance(bytes: &[u8; 32]) -> GossipKey {
         GossipKey(mac(bytes))
     }
@@ -40,7 +41,7 @@ impl GossipKey {
         mac.finalize().into_bytes().into()
     }
 
-    /// Whether `seal` is that of `bytes`; takes the same time wherever they differ.
+    /// Returns whether `seal` is valid for `bytes`. The comparison takes constant time.
     pub fn verifies(&self, bytes: &[u8], seal: &[u8]) -> bool {
         let mut mac = self.0.clone();
         mac.update(bytes);
@@ -48,11 +49,11 @@ impl GossipKey {
     }
 }
 
-/// The keys of one node: what it seals with, and what others do.
+/// The key that a node seals with, and the keys that it accepts from other nodes.
 #[derive(Debug, Clone)]
 pub struct KeyRing {
     pub own: GossipKey,
-    /// Keys of others beside `own`; none where all share one.
+    /// The keys of other nodes. It is empty if all nodes share one key.
     pub others: Vec<GossipKey>,
 }
 

@@ -1,9 +1,9 @@
-//! Membership: who lives, where, and what each node says of itself. Gossip is a hint: it makes take-overs
-//! fast and quiet, and nothing that must be right hangs on it.
+//! The gossip protocol, by which the nodes of all sites learn which nodes are alive, their addresses and
+//! their status. Gossip is only a hint. It makes takeovers fast, but correctness never depends on it.
 //!
-//! [`packet`] seals datagrams, [`exchange`] cuts messages into them and refuses what was said to someone
-//! else or before, [`said`] is what a node tells of itself, and [`roll`] decides who lives.
-//! [`upgrade`] decides which formats all nodes can read.
+//! [`packet`] encodes and authenticates datagrams, and [`exchange`] splits messages into them and rejects
+//! replays. [`announcement`] is what a node announces about itself, and [`liveness`] decides which nodes are
+//! alive. [`upgrade`] decides which formats all nodes can read.
 
 pub mod exchange;
 pub mod key;

@@ -1,46 +1,48 @@
-//! One datagram of gossip.
+//! Encodes and decodes one authenticated gossip datagram.
 //!
-//! | bytes | field | meaning |
+//! | Bytes | Field | Meaning |
 //! |---|---|---|
 //! | 0 | version | 1 |
-//! | 1 | kind | 0 knock, 1 welcome, 2 part of a message |
-//! | 2..10 | from | life of the sender |
-//! | 10..18 | to | life of the receiver as the sender knows it; 0 in a knock |
-//! | 18..26 | number | of the message; rises within the sender's life |
-//! | 26 | part | which part of the message, from 0 |
-//! | 27 | parts | how many there are, at least 1 |
-//! | 28..n-32 | body | the part; of a knock and its welcome the address that was knocked at, as text |
-//! | n-32..n | seal | HMAC-SHA256 of all before |
+//! | 1 | kind | 0 is a probe, 1 is the reply to a probe, and 2 is part of a message. |
+//! | 2..10 | from | The sender's incarnation. |
+//! | 10..18 | to | The receiver's incarnation as the sender knows it, or 0 in a probe. |
+//! | 18..26 | number | The message's sequence number within the sender's incarnation. |
+//! | 26 | part | The index of this part of the message, from 0. |
+//! | 27 | parts | The number of parts, at least 1. |
+//! | 28..n-32 | body | The part. In a probe and its reply, the probed address as text. |
+//! | n-32..n | seal | The HMAC-SHA256 of all preceding bytes. |
 //!
 //! Numbers are big-endian.
 
 use super::key::{KeyRing, SEAL_BYTES};
 
 const VERSION: u8 = 1;
-/// There will never be so many versions.
+/// Versions will never reach this number, so a higher first byte is not a gossip packet.
 const VERSIONS_MAX: u8 = 32;
 const HEADER_BYTES: usize = 28;
-/// Longest datagram: one that every path of IPv6 carries whole, as fragments are lost at many firewalls.
+/// The size limit of a datagram. Every IPv6 path carries this size without fragmentation, which matters
+/// because many firewalls drop fragments.
 pub const PACKET_BYTES_MAX: usize = 1200;
-/// Longest body.
+/// The size limit of a datagram's body.
 pub const BODY_BYTES_MAX: usize = PACKET_BYTES_MAX - HEADER_BYTES - SEAL_BYTES;
 
-/// One run of a node, by a number that it drew when it began; never 0.
+/// Identifies one run of a node process. It is a random number that is drawn at startup, and is never 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Life(pub u64);
 
 /// What a packet is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PacketKind {
-    /// "Who is there?" The only packet that is meant for whoever reads it.
+    /// Asks which incarnation is at an address. It is the only packet that is not addressed to one
+    /// incarnation.
     Knock,
-    /// The answer: the life that is there.
+    /// The reply to a probe, which names the incarnation.
     Welcome,
     /// Part of a message.
     Part,
 }
 
-/// An opened packet.
+/// A decoded packet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Packet<'a> {
     pub kind: PacketKind,
@@ -52,7 +54,7 @@ pub struct Packet<'a> {
     pub body: &'a [u8],
 }
 
-/// Why a datagram is skipped.
+/// Why a datagram is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
     #[error("the packet is not a Weft gossip packet")]
@@ -69,7 +71,7 @@ pub enum Refused {
 }
 
 impl Refused {
-    /// The label of metrics.
+    /// Returns the label for metrics.
     pub fn as_str(self) -> &'static str {
         match self {
             Refused::Malformed => "malformed",
@@ -81,7 +83,7 @@ impl Refused {
 }
 
 impl<'a> Packet<'a> {
-    /// The datagram.
+    /// Encodes the packet as a datagram, and seals it with this node's key.
     pub fn seal(&self, keys: &KeyRing) -> Vec<u8> {
         let kind = match self.kind {
             PacketKind::Knock => 0,
@@ -100,15 +102,15 @@ impl<'a> Packet<'a> {
         bytes
     }
 
-    /// Reads a datagram that was sealed with one of `keys`.
+    /// Decodes a datagram that was sealed with one of `keys`.
     ///
     /// # Errors
-    /// It was not, or it is none of this release's packets.
+    /// The seal is invalid, or this release does not know the packet's format.
     pub fn open(datagram: &'a [u8], keys: &KeyRing) -> Result<Packet<'a>, Refused> {
         match datagram.first() {
             None => return Err(Refused::Malformed),
             Some(&VERSION) => {}
-            // Formats are counted from 1: what begins otherwise is something else.
+            // Versions start at 1, so any other first byte is not a gossip packet.
             Some(&version) if (1..VERSIONS_MAX).contains(&version) => return Err(Refused::Version(version)),
             Some(_) => return Err(Refused::Malformed),
         }

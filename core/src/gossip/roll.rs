@@ -1,4 +1,5 @@
-//! Who lives, by the beats that arrive; and whether two nodes go by one id.
+//! The failure detector. It decides which nodes are alive from the heartbeat counters that gossip delivers,
+//! and detects two running nodes with the same id.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -7,48 +8,49 @@ use std::time::Duration;
 
 use super::said::NodeAnnouncement;
 
-/// A node whose beat did not rise for so long is not alive. Longer than a busy machine keeps a process waiting.
+/// A node whose heartbeat counter has not increased for this long is dead. This is longer than a busy machine
+/// makes a process wait.
 pub const ALIVE_FOR: Duration = Duration::from_millis(1700);
-/// Most of the time between two looks that counts as silence: if this node itself stood still, the others
-/// did not.
+/// At most this much of the time between two updates counts as silence, because this node itself may have
+/// been paused.
 const LOOK_MAX: Duration = Duration::from_millis(250);
-/// Beats of a dead node may still arrive by way of others; those that do so long after it was first heard are
-/// its own.
+/// Heartbeats of a dead node may still arrive through other nodes. One that arrives this long after the node
+/// was first seen proves that it is running.
 const PROVEN_AFTER: Duration = Duration::from_secs(3);
 /// Dead nodes are forgotten after this.
 const FORGET_AFTER: Duration = Duration::from_secs(24 * 3600);
 
-/// One run of a node.
+/// Identifies one run of a node process.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct NodeRun {
     pub id: String,
-    /// Rises from start to start of a node.
+    /// Increases with each start of the node.
     pub generation: u64,
-    /// Where it hears gossip.
+    /// The address on which the node listens for gossip.
     pub address: SocketAddr,
 }
 
-/// What is known of a run.
+/// What gossip currently reports about one run of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sighting {
     pub run: NodeRun,
-    /// Rises while the run lives.
+    /// The heartbeat counter, which increases while the node runs.
     pub beat: u64,
-    /// It said that it ends.
+    /// The node has announced that it is shutting down.
     pub leaving: bool,
     pub place: Place,
     pub said: NodeAnnouncement,
 }
 
-/// Where a node is.
+/// A node's site, zone and addresses.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Place {
     pub site: String,
-    /// Failure domain within the site; empty: none is configured.
+    /// The failure domain within the site. It is empty if none is configured.
     pub zone: String,
-    /// `host:port` for other nodes.
+    /// The `host:port` on which the node listens for other nodes.
     pub peer: String,
-    /// `host:port` of admin HTTP, as seen from the node itself.
+    /// The `host:port` of the admin HTTP server, as the node itself sees it.
     pub admin: String,
 }
 
@@ -58,18 +60,18 @@ pub struct GossipMember {
     pub run: NodeRun,
     pub place: Place,
     pub alive: bool,
-    /// Of a dead node, the last that it said.
+    /// For a dead node, this is its last announcement.
     pub said: NodeAnnouncement,
 }
 
 /// All nodes that were heard of within a day, this one included, by id.
 pub type Members = BTreeMap<String, GossipMember>;
 
-/// Two nodes live under one id.
+/// Two running nodes have the same id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Conflict {
     pub own: NodeRun,
-    /// It began first.
+    /// The node that started first.
     pub other: NodeRun,
 }
 
@@ -85,7 +87,7 @@ impl fmt::Display for Conflict {
     }
 }
 
-/// Keeps the roll. `now` is as in [`super::exchange::Exchange`].
+/// Tracks which nodes are alive. `now` is monotonic, as in [`super::exchange::Exchange`].
 #[derive(Debug)]
 pub struct Roll {
     own: NodeRun,
@@ -96,13 +98,14 @@ pub struct Roll {
 #[derive(Debug)]
 struct HeardMember {
     sighting: Sighting,
-    /// When its beat last rose, or it was first heard of.
+    /// When the heartbeat counter last increased, or when the node was first seen.
     heard_at: Duration,
-    /// Since it was first heard of, and until its beat last rose; None: it never did. A first beat proves
-    /// nothing, as it may be told of the dead.
+    /// The time since the node was first seen. `rose_at` is the value that this had when the heartbeat
+    /// counter last increased, or `None` if it never did. The first heartbeat proves nothing, because it may
+    /// be a relayed one of a dead node.
     known_for: Duration,
     rose_at: Option<Duration>,
-    /// It was among the latest sightings.
+    /// The node was in the latest update.
     is_sighted: bool,
 }
 
@@ -117,12 +120,13 @@ impl HeardMember {
 }
 
 impl Roll {
-    /// The roll of this node, `own`.
+    /// Creates the failure detector of the node `own`.
     pub fn new(own: NodeRun) -> Roll {
         Roll { own, runs: BTreeMap::new(), looked_at: None }
     }
 
-    /// Takes note of all that is known now, and says who lives. To be called several times a second.
+    /// Takes everything that gossip knows now, and returns the members with their liveness. Call it several
+    /// times a second.
     pub fn look(&mut self, now: Duration, sightings: Vec<Sighting>) -> Members {
         let passed = now.saturating_sub(self.looked_at.replace(now).unwrap_or(now)).min(LOOK_MAX);
         for heard in self.runs.values_mut() {
@@ -154,8 +158,8 @@ impl Roll {
         self.members()
     }
 
-    /// Forgets the long dead, and former runs of a node that nobody tells of any more: one that fails at
-    /// each start would fill the memory with them.
+    /// Forgets nodes that have long been dead, and earlier runs that gossip no longer reports. A node in a
+    /// crash loop would otherwise fill the memory.
     fn forget(&mut self, now: Duration) {
         let followed = self.runs.keys().zip(self.runs.keys().skip(1)).filter(|(run, next)| run.id == next.id);
         let followed: BTreeSet<NodeRun> = followed.map(|(run, _)| run.clone()).collect();
@@ -165,7 +169,8 @@ impl Roll {
         });
     }
 
-    /// Another node under this one's id that began first and lives; the one that began later has to go.
+    /// Returns a live node that has this node's id and started earlier. The node that started later must
+    /// exit.
     pub fn conflict(&self) -> Option<Conflict> {
         let order = |run: &NodeRun| (run.generation, run.address);
         self.runs.iter().find_map(|(run, heard)| {
@@ -194,7 +199,8 @@ impl Roll {
         members
     }
 
-    /// Whether a later run of the same id is the one to show. Runs come in the order of their generations.
+    /// Returns whether a later run with the same id replaces the known member. Runs are passed in the order
+    /// of their generations.
     fn replaces(&self, run: &NodeRun, alive: bool, known: &GossipMember) -> bool {
         if *run == self.own || known.run == self.own {
             return *run == self.own;
@@ -202,7 +208,7 @@ impl Roll {
         if alive != known.alive {
             return alive;
         }
-        // Of two that live at different addresses the first keeps the name until it is gone.
+        // If two live runs have different addresses, the first keeps the id until it is gone.
         !alive || run.address == known.run.address
     }
 }

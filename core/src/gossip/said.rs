@@ -14,41 +14,42 @@ const FORMATS_VERSION: &str = "2";
 const SOURCE: &str = "source:";
 const UNKNOWN: &str = "-";
 
-/// What a node is to an instance.
+/// A node's role for an instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Role {
-    /// It captures the instance and applies what comes into it.
+    /// The node serves the instance: it captures it and applies changes to it.
     Master,
-    /// It copies the master's history.
+    /// The node copies the serving node's history.
     Follower,
 }
 
-/// What a node holds of an instance's history.
+/// A node's role for an instance, and how much of the instance's history it has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Holding {
     pub role: Role,
-    /// Newest and oldest SCN in its event buffer; both [`Scn::ZERO`] while that is empty.
+    /// The newest and oldest SCN in the node's event buffer. Both are [`Scn::ZERO`] while the buffer is
+    /// empty.
     pub newest: Scn,
     pub oldest: Scn,
-    /// How well it could serve the instance; None: it did not look.
+    /// How well the node could serve the instance, or `None` if it reports nothing about that.
     pub reach: Option<Reach>,
 }
 
-/// What a node says of itself.
+/// The state that a node announces about itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeAnnouncement {
-    /// By the instances' full names, for example `sh.main`.
+    /// The state for each instance, by its full name, such as `sh.main`.
     pub sources: BTreeMap<String, Holding>,
     /// CPU time that the node uses, in percent of one core.
     pub load_percent: u32,
-    /// Digest of the configuration that it runs; 0: none yet.
+    /// The digest of the configuration that the node runs, or 0 if it has none yet.
     pub config: u64,
     /// The newest formats that it can read.
     pub formats: Formats,
 }
 
 impl NodeAnnouncement {
-    /// The pairs, each key once.
+    /// Encodes the announcement as pairs of keys and values.
     pub fn to_pairs(&self) -> BTreeMap<String, String> {
         let sources = self.sources.iter().map(|(name, Holding { role, newest, oldest, reach })| {
             let role = match role {
@@ -64,8 +65,8 @@ impl NodeAnnouncement {
         sources.chain(own.map(|(key, value)| (key.to_owned(), value))).collect()
     }
 
-    /// Reads the pairs of another node. What is not known here, or cannot be read, is skipped: a newer
-    /// release may say more, and puts it behind what there is.
+    /// Decodes the pairs of another node. Unknown keys and unreadable values are skipped, because a newer
+    /// release may add keys, or append fields to a value.
     pub fn from_pairs<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> NodeAnnouncement {
         let mut said = NodeAnnouncement::default();
         for (key, value) in pairs {

@@ -1,21 +1,22 @@
-//! Bytes of the peer link: the preamble, and the messages behind their lengths.
+//! Encodes and decodes the bytes of the peer protocol between nodes: a preamble, followed by length-prefixed
+//! messages.
 //!
-//! A connection begins with eight bytes of the connecting side, which stay the same in every
-//! protocol to come, so that a peer that cannot be understood is still named:
+//! The connecting node first sends eight bytes. Their layout is the same in all protocol versions, so that a
+//! node can report the version of a peer that it does not understand.
 //!
-//! | bytes | meaning |
+//! | Bytes | Meaning |
 //! |---|---|
 //! | 0..4 | `WEFT` |
-//! | 4..6 | protocol, little-endian |
-//! | 6 | 1: a proof of the cluster's token comes first ([`proof`](super::proof)), then another preamble; else 0 |
-//! | 7 | zero |
+//! | 4..6 | The protocol version, little-endian. |
+//! | 6 | 1 if token [authentication](super::proof) and then another preamble follow, and otherwise 0. |
+//! | 7 | Zero. |
 //!
-//! Then, both ways, messages:
+//! Messages then follow in both directions:
 //!
-//! | bytes | meaning |
+//! | Bytes | Meaning |
 //! |---|---|
-//! | 0..4 | length `n` of the archive, little-endian |
-//! | 4..4+n | rkyv archive of the message |
+//! | 0..4 | The length `n` of the archive, little-endian. |
+//! | 4..4+n | The message as an rkyv archive. |
 
 use bytes::Buf;
 use rkyv::rancor::Error as Rancor;
@@ -25,14 +26,13 @@ use super::message::{FromClient, FromServer, Hello, MESSAGE_BYTES_MAX};
 
 /// Length of the preamble in bytes.
 pub const PREAMBLE_BYTES: usize = 8;
-/// First bytes of a connection, and of what answers a proof.
+/// The first bytes of a connection, and of each reply during authentication.
 pub const MAGIC: [u8; 4] = *b"WEFT";
 const LENGTH_BYTES: usize = 4;
-/// A buffer that one long message made larger than this is not kept for the next.
+/// A buffer that has grown beyond this size for one long message is freed afterwards.
 const KEPT_BYTES_MAX: usize = 1 << 20;
 
-/// What arrived, or was to be sent, is not a message of this protocol. The connection is of no
-/// further use.
+/// A message cannot be encoded or decoded. The connection must be closed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
     #[error("a message of {bytes} bytes exceeds the limit of {max}")]
@@ -41,7 +41,7 @@ pub enum CodecError {
     NotAMessage { bytes: usize },
     #[error("the other end of the connection does not use Weft's peer protocol")]
     NotWeft,
-    /// It would prove a token that this node does not have.
+    /// The peer wants to authenticate with a token, but this node has none.
     #[error(transparent)]
     Token(#[from] TokensDiffer),
     #[error("the data received from the other node cannot be decompressed")]
@@ -56,11 +56,11 @@ pub fn preamble(protocol: u16) -> [u8; PREAMBLE_BYTES] {
     bytes
 }
 
-/// The protocol that the connecting side speaks.
+/// Returns the protocol version of the connecting node.
 ///
 /// # Errors
-/// [`CodecError::NotWeft`] if the bytes are not a preamble; [`CodecError::Token`] if a proof follows, which
-/// nobody should read as messages. The last byte is not looked at.
+/// Returns [`CodecError::NotWeft`] if the bytes are not a preamble, and [`CodecError::Token`] if
+/// authentication follows, which must not be read as messages. The last byte is ignored.
 pub fn read_preamble(bytes: [u8; PREAMBLE_BYTES]) -> Result<u16, CodecError> {
     if bytes[..4] != MAGIC {
         return Err(CodecError::NotWeft);
@@ -71,10 +71,10 @@ pub fn read_preamble(bytes: [u8; PREAMBLE_BYTES]) -> Result<u16, CodecError> {
     Ok(u16::from_le_bytes([bytes[4], bytes[5]]))
 }
 
-/// What goes over a link. It has no blanket implementation: rkyv's loops over bytes would be compiled in the crate that
-/// names the socket, which is hardly optimised.
+/// A message of the peer protocol. There is no blanket implementation, because rkyv's loops over bytes would
+/// then be compiled in the crate that owns the socket, which is hardly optimised.
 pub trait LinkMessage: Sized {
-    /// Into an empty archive.
+    /// Serializes the message into an empty buffer.
     fn write(&self, archive: AlignedVec) -> AlignedVec;
     fn read(archive: &AlignedVec) -> Option<Self>;
 }
@@ -96,15 +96,15 @@ macro_rules! link_messages {
 
 link_messages!(Hello, FromClient, FromServer);
 
-/// Turns messages into bytes, in memory that it uses again and again.
+/// Encodes messages, and reuses its buffer.
 #[derive(Debug, Default)]
 pub struct Encoder {
-    /// Apart from what the messages are gathered in: an archive begins at an aligned place.
+    /// This is separate from the output buffer, because an rkyv archive must start at an aligned address.
     archive: AlignedVec,
 }
 
 impl Encoder {
-    /// Appends the message and its length to `out`; on an error `out` is as it was.
+    /// Appends the message's length and the message to `out`, which is unchanged after an error.
     ///
     /// # Errors
     /// [`CodecError::TooLong`] if the archive is longer than [`MESSAGE_BYTES_MAX`].
@@ -126,20 +126,20 @@ impl Encoder {
     }
 }
 
-/// The message behind its length.
+/// Returns the message with its length prefix.
 ///
 /// # Errors
-/// As [`Encoder::encode_into`].
+/// See [`Encoder::encode_into`].
 pub fn encode<T: LinkMessage>(message: &T) -> Result<Vec<u8>, CodecError> {
     let mut out = Vec::new();
     Encoder::default().encode_into(message, &mut out)?;
     Ok(out)
 }
 
-/// Puts messages together from the pieces in which a stream hands them over.
+/// Reassembles messages from the pieces that a stream delivers.
 ///
-/// It holds at most one message, and of that no more than what has arrived (with the usual slack of
-/// a growing vector): an announced length reserves nothing.
+/// It buffers at most one message, and only the bytes of it that have arrived. A length prefix never causes
+/// memory to be reserved.
 #[derive(Debug)]
 pub struct Decoder {
     length: [u8; LENGTH_BYTES],
@@ -149,7 +149,7 @@ pub struct Decoder {
 }
 
 impl Decoder {
-    /// A decoder that refuses messages longer than `max_bytes`, which is itself held to
+    /// Creates a decoder that rejects messages longer than `max_bytes`, which is capped at
     /// [`MESSAGE_BYTES_MAX`].
     pub fn new(max_bytes: u32) -> Decoder {
         Decoder {
@@ -160,7 +160,7 @@ impl Decoder {
         }
     }
 
-    /// Changes the longest message from the next message on.
+    /// Changes the size limit, starting with the next message.
     pub fn set_max(&mut self, max_bytes: u32) {
         self.max = max_bytes.min(MESSAGE_BYTES_MAX);
     }
@@ -170,11 +170,11 @@ impl Decoder {
         self.length_have > 0
     }
 
-    /// Takes from `input` up to the end of the message under way and returns it once whole; None
-    /// when all of `input` was taken before that.
+    /// Consumes `input` up to the end of the current message, and returns that message. Returns `None` if
+    /// `input` ends first.
     ///
     /// # Errors
-    /// A length or an archive that is none of this protocol; the decoder is of no further use then.
+    /// The length or the archive is invalid. The decoder cannot be used afterwards.
     pub fn feed<T: LinkMessage>(&mut self, input: &mut impl Buf) -> Result<Option<T>, CodecError> {
         while self.length_have < LENGTH_BYTES {
             if !input.has_remaining() {
@@ -207,7 +207,7 @@ impl Decoder {
     }
 }
 
-/// A proof does not hold. More is told to nobody who has not proven anything.
+/// Authentication failed. The error has no details, because the peer is not authenticated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the tokens differ: check token_file on both nodes")]
 pub struct TokensDiffer;

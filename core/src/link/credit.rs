@@ -1,60 +1,61 @@
-//! Byte credit of a pull: how much the serving side may send before the pulling side has room.
+//! Flow control for a pull, the stream of frames from a source's node to a direction.
 //!
-//! The pulling side owns a window of bytes. What it received and did not give back fills the window;
-//! what is left has been granted to the server. The server stops when its grant is used up; the
-//! frame that uses it up may overdraw it, so a window smaller than one frame still moves.
+//! The receiver has a window of bytes. Bytes that it has received and not yet released fill the window, and
+//! the rest is granted to the sender as credit. The sender stops when its credit is used up. The last frame
+//! may overdraw the credit, so a window that is smaller than one frame still makes progress.
 //!
-//! The window begins small and grows only when the consumer runs short while the server stands still: on a
-//! long line, or with large rows. What waits for a slow target would only take memory, and time to fill it.
+//! The window starts small. It grows only when the consumer runs short while the sender is blocked, as
+//! happens with high latency or large rows. Buffering more for a slow target would only waste memory and
+//! time.
 
-/// A window's first length in bytes, where it may become longer.
+/// The initial size of a window in bytes, unless its limit is lower.
 const FIRST_BYTES: u64 = 8 << 20;
 
-/// The pulling side's account. All numbers are bytes of frames.
+/// The receiver's flow control state. All numbers are bytes of frames.
 #[derive(Debug, Clone)]
 pub struct Window {
     window: u64,
-    /// How long it may become.
+    /// The size to which the window may grow.
     window_max: u64,
-    /// Received and not given back.
+    /// The bytes that were received and not yet released.
     held: u64,
-    /// What the server may still send as far as it was told; below 0 once it overdrew.
+    /// The sender's remaining credit. It is negative once the sender has overdrawn it.
     granted: i64,
 }
 
 impl Window {
-    /// An empty window that may become so many bytes long, at least 1.
+    /// Creates an empty window that may grow to `window_bytes_max`, which is raised to at least 1.
     pub fn new(window_bytes_max: u64) -> Window {
         let window_max = window_bytes_max.clamp(1, 1 << 62);
         Window { window: window_max.min(FIRST_BYTES), window_max, held: 0, granted: 0 }
     }
 
-    /// The consumer could do with more than the server may send.
+    /// Doubles the window, because the consumer could process more than the sender may send.
     pub fn widen(&mut self) {
         self.window = (2 * self.window).min(self.window_max);
     }
 
-    /// A new connection begins: the grant that its first message carries. What the old connection's
-    /// server was granted is forgotten, what is held is not.
+    /// Starts a new connection, and returns the credit for its first message. The old connection's credit is
+    /// discarded, but unreleased bytes still count.
     pub fn connect(&mut self) -> u64 {
         let grant = self.window.saturating_sub(self.held);
         self.granted = signed(grant);
         grant
     }
 
-    /// A frame came.
+    /// Records that a frame has arrived.
     pub fn receive(&mut self, bytes: u64) {
         self.held = self.held.saturating_add(bytes);
         self.granted = self.granted.saturating_sub(signed(bytes));
     }
 
-    /// The consumer is done with so many bytes.
+    /// Releases bytes that the consumer has finished with.
     pub fn give_back(&mut self, bytes: u64) {
         self.held = self.held.saturating_sub(bytes);
     }
 
-    /// What to grant now, if it is worth a message: at least a sixteenth of the window, or the server
-    /// would stand still without it.
+    /// Returns the credit to grant now, if it is worth a message. It is if it amounts to a sixteenth of the
+    /// window, or if the sender is blocked without it.
     pub fn grant(&mut self) -> Option<u64> {
         let due = signed(self.window) - signed(self.held) - self.granted;
         let worth = due >= least(self.window) || self.is_shut();
@@ -65,18 +66,18 @@ impl Window {
         Some(due as u64)
     }
 
-    /// Whether the server may send nothing, as far as it was told.
+    /// Returns whether the sender has no credit left.
     pub fn is_shut(&self) -> bool {
         self.granted <= 0
     }
 
-    /// Received and not given back, in bytes.
+    /// Returns the bytes that were received and not yet released.
     pub fn held(&self) -> u64 {
         self.held
     }
 }
 
-/// The least that is worth a message.
+/// Returns the smallest credit that is worth a message.
 fn least(window: u64) -> i64 {
     signed(window / 16).max(1)
 }
@@ -108,7 +109,7 @@ mod tests {
     }
 
     proptest! {
-        /// The server model sends whenever it has credit; frames that it may not send do not happen.
+        /// The modelled sender sends a frame whenever it has credit, and never otherwise.
         #[test]
         fn held_bytes_stay_within_the_window_and_one_frame_and_the_server_never_starves(
             first in 1u64..1000,

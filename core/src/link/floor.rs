@@ -1,66 +1,69 @@
-//! How far what an instance passes on has come, by its origins' times.
+//! Tracks how far a relaying instance has received the changes that it forwards, measured in the commit times
+//! at their origins.
 //!
-//! A ledger evicts entries once every inbound direction has passed their time. A direction that brings
-//! changes of other origins by way of its source has passed no more of them than the source had: by the
-//! source's own time alone, a change that the source gets late would come to a ledger that has forgotten
-//! its key. So the source's node says its *floor*: a time up to which it has applied all that it passes
-//! on in this direction. What was applied before the floor was asked for is in the source's binlog
-//! before a heartbeat that is written after that: from that heartbeat on the floor holds.
+//! A ledger evicts entries once every inbound direction has passed their time. For relayed changes, the
+//! source's own time does not show that. A change that the source receives late would reach a ledger that has
+//! already forgotten its key.
+//!
+//! The source's node therefore announces a *floor*: a time up to which the source has applied everything that
+//! it relays in this direction. Whatever was applied when the floor was measured is in the source's binlog
+//! before the next heartbeat, so the floor is valid from that heartbeat on.
 
 use crate::scn::Scn;
 use crate::time::Micros;
 
-/// The side that says it.
+/// The state of the source's node, which announces the floor.
 #[derive(Debug, Default)]
 pub struct SaidFloor {
-    /// When a floor was asked for, and it.
+    /// The time of a measurement that awaits its heartbeat, and the measured floor.
     asked: Option<(Micros, Micros)>,
     said: Option<(Scn, Micros)>,
 }
 
 impl SaidFloor {
-    /// The floor is `floor` at `now`, by the clock of who writes the heartbeats. What was asked for before
-    /// and has met no heartbeat yet stays: or it never would.
+    /// Records that the floor is `floor` at `now`, by the clock of the node that writes the heartbeats. An
+    /// earlier measurement that still awaits its heartbeat is kept, because otherwise none might ever get
+    /// one.
     pub fn ask(&mut self, now: Micros, floor: Micros) {
         self.asked.get_or_insert((now, floor));
     }
 
-    /// A heartbeat is passed.
+    /// Records a heartbeat in the stream.
     pub fn heartbeat(&mut self, scn: Scn, written: Micros) {
         if let Some((_, floor)) = self.asked.take_if(|(asked_at, _)| written > *asked_at) {
             self.said = Some((scn, floor));
         }
     }
 
-    /// The newest floor, and the SCN at which it holds.
+    /// Returns the SCN from which the newest floor is valid, and that floor.
     pub fn said(&self) -> Option<(Scn, Micros)> {
         self.said
     }
 }
 
-/// The side that hears it.
+/// The state of the direction, which receives the floor.
 #[derive(Debug, Default)]
 pub struct HeardFloor {
     floor: Micros,
-    /// Holds once the watermark is there.
+    /// A floor that becomes valid once the watermark reaches its SCN.
     ahead: Option<(Scn, Micros)>,
 }
 
 impl HeardFloor {
-    /// The source says that from `scn` on the floor is `floor`.
+    /// Records the source's announcement that the floor is `floor` from `scn` on.
     pub fn hear(&mut self, scn: Scn, floor: Micros) {
         self.ahead.get_or_insert((scn, floor));
     }
 
-    /// The watermark is here.
+    /// Records the direction's current watermark.
     pub fn passed(&mut self, watermark: Scn) {
         if let Some((_, floor)) = self.ahead.take_if(|(scn, _)| *scn <= watermark) {
             self.floor = self.floor.max(floor);
         }
     }
 
-    /// What the direction has passed of all origins, where it is at `watermark_time` by the source's time.
-    /// [`Micros::ZERO`] until a floor was heard.
+    /// Returns the time up to which the direction has applied the changes of all origins. `watermark_time` is
+    /// the source's time at the watermark. Returns [`Micros::ZERO`] until a floor is valid.
     pub fn cap(&self, watermark_time: Micros) -> Micros {
         watermark_time.min(self.floor)
     }

@@ -18,36 +18,36 @@ use crate::time::Micros;
 pub struct Follow {
     /// Full name of the instance.
     pub source: String,
-    /// What the follower has; None: nothing.
+    /// The history that the follower has, or `None` if it has none.
     pub held: Option<FollowerHistory>,
     /// Bytes of frames and of the ledger that may be sent before more credit comes.
     pub credit_bytes: u64,
 }
 
-/// What a follower has, in digests.
+/// A summary of a follower's history, as digests.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FollowerHistory {
     /// The newest whole transaction.
     pub scn: Scn,
-    /// Of everything up to there.
+    /// The digest of all frames up to `scn`.
     pub frames: HistoryDigest,
     /// How many entries its catalog has, and their digest.
     pub entries: u32,
     pub catalog: HistoryDigest,
 }
 
-/// What a follower is told by its master.
+/// The messages from a master to its follower.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq)]
 pub enum ToFollower {
-    /// The master has not read as far as the follower, or nothing yet: it will say more.
+    /// The master has not read as far as the follower yet. Another message will follow.
     NotYet,
-    /// The follower has the beginning of the master's history: what is behind that comes next.
+    /// The follower's history is a prefix of the master's, and the rest follows.
     GoesOn,
-    /// What the follower has is void. The history begins anew behind `after`: its catalog and stamps come
-    /// next, then the ledger of that place, then frames.
+    /// The follower must discard its history. The new one starts after `after`. Its catalog and stamps
+    /// follow, then the ledger at that SCN, and then frames.
     Begins {
         after: Scn,
-        /// Of everything up to `after`.
+        /// The digest of all frames up to `after`.
         frames: HistoryDigest,
         /// GTIDs up to `after`, as text.
         gtids: String,
@@ -56,30 +56,31 @@ pub enum ToFollower {
     Ledger(Vec<u8>),
     /// Transactions whose version is not their commit time, before their frames.
     Stamps(Vec<(Scn, Micros)>),
-    /// The binlog files captured last, before the first frame of the newest.
+    /// The most recently captured binlog files. This is sent before the first frame of the newest file.
     Files(LogFiles),
-    /// How far everything is; at least every half second, once frames flow.
+    /// The master's current position. It is sent at least every half second once frames are being sent.
     Standing(FollowedPosition),
     /// The watermarks of the directions into the instance that have changed. Release e7a59f37 cannot read this message.
     Watermarks(Vec<WatermarkRecord>),
 }
 
-/// What moves without frames.
+/// The parts of the master's position that change even without new frames.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq)]
 pub struct FollowedPosition {
     /// Everything up to here was sent.
     pub scn: Scn,
-    /// GTIDs up to `scn` and of what passed since without a frame, as text. None: the master is further.
+    /// The GTIDs up to `scn` and of later transactions without a frame, as text. It is `None` if the master
+    /// is ahead of `scn`.
     pub gtids: Option<String>,
-    /// The server that is captured; 0: not known yet.
+    /// The id of the captured server, or 0 if it is not known yet.
     pub server_id: u32,
-    /// `file:position` read last.
+    /// The last `file:position` that was read.
     pub file: String,
-    /// Of the master's ledger.
+    /// The horizon of the master's ledger.
     pub horizon: Micros,
-    /// Zero, and not read: protocol 1 has the field.
+    /// Always zero and never read. It exists because protocol 1 has the field.
     pub reading_since: Micros,
-    /// Why capture stands still until a person sees to it.
+    /// Why capture is stopped until an operator intervenes.
     pub standstill: Option<String>,
     /// Takes the place of [`ToFollower::Watermarks`] until all nodes are upgraded.
     pub legacy_watermarks: Vec<PackedWatermark>,
@@ -88,17 +89,21 @@ pub struct FollowedPosition {
 /// How a follower's history and its master's are related.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Relation {
-    /// The master has not got to where the follower is, or its catalog has not, and cannot tell.
+    /// The master or its catalog has not reached the follower's position, so the histories cannot be compared
+    /// yet.
     Ahead,
-    /// The follower has the beginning of the master's.
+    /// The follower's history is a prefix of the master's.
     Beginning,
-    /// The follower has nothing, or something else, or what the master has dropped.
+    /// The follower has no history, a different one, or one that the master has already dropped.
     Other,
 }
 
-/// Decides it. `newest` is how far the master is, `frames` gives its digest up to a transaction that it
-/// holds, `catalog` that of its first entries. `is_current`: it has captured something that was written after
-/// the follower asked, and so all that the follower can have, if that is from the same binlog.
+/// Compares a follower's history with its master's.
+///
+/// `newest` is the master's newest SCN. `frames` returns the master's digest up to a transaction, and
+/// `catalog` the digest of its first entries. `is_current` means that the master has captured something that
+/// was written after the follower's request, and so has everything that the follower can have from the same
+/// binlog.
 pub fn relation(
     held: Option<&FollowerHistory>,
     newest: Option<Scn>,
@@ -111,8 +116,8 @@ pub fn relation(
         (Some(held), Some(newest)) if newest < held.scn && !is_current => Relation::Ahead,
         (Some(held), Some(_)) if frames(held.scn) == Some(held.frames) => match catalog(held.entries) {
             Some(digest) if digest == held.catalog => Relation::Beginning,
-            // The follower was sent the entry of a new table, and the master before this one died before it sent
-            // the rows: this one adds the same entry when it comes to them.
+            // The previous master sent the follower the entry of a new table, and died before it sent the
+            // rows. This master adds the same entry when it reaches those rows.
             None if !is_current => Relation::Ahead,
             _ => Relation::Other,
         },
@@ -166,7 +171,7 @@ mod tests {
         assert_eq!(master(true), Relation::Other, "it has read all that the follower can have seen");
     }
 
-    /// The instance was set back to an older state and begun anew, on all nodes but one.
+    /// The instance was restored to an older state and resynchronized, on all nodes but one.
     #[test]
     fn a_master_that_has_read_everything_and_is_not_there_has_another_history() {
         let current = relation(Some(&held(91)), Some(scn(90)), true, |_| None, |_| None);

@@ -1,11 +1,12 @@
-//! Who may connect to whom: decided from the first message alone.
+//! Decides from the first message whether a node accepts a connection from another node. It checks the
+//! protocol version, the cluster and the node's name.
 
 use super::message::{Hello, PROTOCOL};
 
 /// The first protocol that was ever released.
 const PROTOCOL_FIRST: u16 = 1;
 
-/// The side that is connected to.
+/// The identity of the node that accepts the connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Own {
     pub cluster: String,
@@ -15,13 +16,13 @@ pub struct Own {
 }
 
 impl Own {
-    /// This release's node.
+    /// Creates an identity with this release's protocol version.
     pub fn new(cluster: impl Into<String>, node: impl Into<String>) -> Own {
         Own { cluster: cluster.into(), node: node.into(), protocol: PROTOCOL }
     }
 }
 
-/// Why a connection is refused. None of these passes by itself.
+/// Why a connection is refused. Retrying does not help with any of these.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HandshakeRefusal {
     #[error(
@@ -53,11 +54,11 @@ pub fn accept_protocol(offered: u16, own: &Own) -> Result<(), HandshakeRefusal> 
     Err(HandshakeRefusal::Protocol { own: own.node.clone(), oldest, newest: own.protocol, offered })
 }
 
-/// Whether the connection is accepted. The protocol is looked at first: the other fields of a
-/// protocol that is not spoken may not mean what they seem to.
+/// Checks whether the connection is accepted. The protocol version is checked first, because the other fields
+/// may mean something else in an unsupported version.
 ///
 /// # Errors
-/// The first reason that stands against it.
+/// Returns the first reason to refuse the connection.
 pub fn accept(hello: &Hello, own: &Own) -> Result<(), HandshakeRefusal> {
     accept_protocol(hello.protocol, own)?;
     if hello.cluster != own.cluster {

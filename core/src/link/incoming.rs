@@ -1,5 +1,7 @@
-//! The pulling side, as a pure engine: puts frames and catalog entries together, and knows after
-//! which transaction to go on when the connection was lost.
+//! The receiving side of a pull, the stream of frames from a source's node to a direction.
+//!
+//! It validates the frames, attaches the table definitions that they refer to, and tracks the SCN at which to
+//! resume after a lost connection. It performs no I/O.
 
 use std::sync::Arc;
 
@@ -14,10 +16,10 @@ use crate::delivery::TableVersions;
 use crate::scn::Scn;
 use crate::transaction::Transaction;
 
-/// Most catalog entries that one connection may name.
+/// The limit on the catalog entries of one connection.
 pub const CATALOG_ENTRIES_MAX: usize = 1 << 18;
 
-/// The server sent what it must not; connect again.
+/// The sender has violated the protocol, and the caller should reconnect.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum IncomingError {
     #[error("a damaged transaction arrived: {0}")]
@@ -43,19 +45,21 @@ pub enum IncomingError {
 /// What the pull has received, across connections.
 #[derive(Debug, Default)]
 pub struct Incoming {
-    /// Everything up to here was received, in whole transactions. None: not begun.
+    /// Everything up to this SCN was received in whole transactions. It is `None` until the starting point is
+    /// known.
     position: Option<Scn>,
-    /// The frame received last, parts included.
+    /// The SCN of the last frame, which may be part of a large transaction.
     last: Option<Scn>,
     begun: bool,
-    /// Parts received of the large transaction under way.
+    /// How many parts of the current large transaction have been received.
     parts: u32,
     tables: HashMap<CatalogId, Arc<TableVersion>>,
     formats: HashMap<CatalogId, Arc<[u8]>>,
 }
 
 impl Incoming {
-    /// A pull that goes on after `after` (exclusive); None: where the source's node says.
+    /// Creates a pull that resumes after `after` (exclusive). With `None`, the source's node chooses the
+    /// start.
     pub fn new(after: Option<Scn>) -> Incoming {
         Incoming { position: after, ..Incoming::default() }
     }
@@ -65,8 +69,8 @@ impl Incoming {
         self.position
     }
 
-    /// The connection is gone: catalog entries are sent again on the next. Returns the position if a
-    /// large transaction was under way, which will come again from its beginning.
+    /// Resets the state of a lost connection, because the next one sends the catalog entries again. Returns
+    /// the position if a large transaction was incomplete, which will be sent again from its start.
     pub fn disconnected(&mut self) -> Option<Scn> {
         self.tables.clear();
         self.formats.clear();
@@ -75,10 +79,10 @@ impl Incoming {
         self.position.filter(|_| midway)
     }
 
-    /// The server says where it begins.
+    /// Records the starting point that the sender reports.
     ///
     /// # Errors
-    /// Not where the pull was to go on.
+    /// It is not the position that was requested.
     pub fn begins(&mut self, after: Scn) -> Result<(), IncomingError> {
         if let Some(wanted) = self.position
             && wanted != after
@@ -91,11 +95,11 @@ impl Incoming {
         Ok(())
     }
 
-    /// Catalog entries came.
+    /// Stores received catalog entries.
     ///
     /// # Errors
-    /// More than [`CATALOG_ENTRIES_MAX`] on one connection, or a table that contradicts itself: who
-    /// finds rows by its key takes the columns for granted.
+    /// The connection has sent more than [`CATALOG_ENTRIES_MAX`] entries, or a table's key refers to missing
+    /// columns. Code that finds rows by their key relies on those columns.
     pub fn catalog(&mut self, entries: Vec<CatalogEntry>) -> Result<(), IncomingError> {
         for entry in entries {
             match entry.what {
@@ -117,15 +121,15 @@ impl Incoming {
         Ok(())
     }
 
-    /// A frame came.
+    /// Decodes a received frame.
     ///
     /// # Errors
-    /// Damaged, out of order, or naming what was not sent.
+    /// The frame is damaged or out of order, or refers to a catalog entry that was not sent.
     pub fn frame(&mut self, bytes: Bytes) -> Result<Delivery, IncomingError> {
         let last = self.last.filter(|_| self.begun).ok_or(IncomingError::NotBegun)?;
         let mut transaction = frame::decode(&bytes)?;
-        // A slice would keep the whole frame while the delivery waits: the archive, read already, is most
-        // of it, and what waits would take twice the bytes that its credit says.
+        // A slice would keep the whole frame alive while the delivery waits. The decoded header is most of
+        // the frame, so waiting deliveries would use twice the memory that their credit accounts for.
         transaction.raw = Bytes::copy_from_slice(&transaction.raw);
         let scn = transaction.header.scn;
         if scn <= last {
@@ -136,8 +140,8 @@ impl Incoming {
         self.last = Some(scn);
         match delivery.transaction.completes() {
             Some(completed) => {
-                // Rows are numbered within their transaction, so the parts' SCNs lie above it: the
-                // next transaction rises above both.
+                // Rows are numbered within their transaction, so the SCNs of the parts are above the
+                // transaction's own. The next transaction's SCN is above both.
                 self.position = Some(completed);
                 self.parts = 0;
             }
@@ -146,13 +150,13 @@ impl Incoming {
         Ok(delivery)
     }
 
-    /// The server has read up to here.
+    /// Records that the sender has read up to `scn`.
     ///
     /// # Errors
-    /// Before what was received.
+    /// The SCN is before data that was already received.
     pub fn progress(&mut self, scn: Scn) -> Result<(), IncomingError> {
         let position = self.position.filter(|_| self.begun).ok_or(IncomingError::NotBegun)?;
-        // While a large transaction is under way, only what lies before it can have been passed.
+        // While a large transaction is incomplete, the sender can only have finished what precedes it.
         let bound = self.last.filter(|_| self.parts > 0).map(Scn::transaction);
         if scn < position || bound.is_some_and(|bound| scn >= bound) {
             return Err(IncomingError::NotRising { scn, last: bound.unwrap_or(position) });

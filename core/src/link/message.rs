@@ -1,8 +1,8 @@
-//! Messages of the peer link. Version 1.
+//! The messages of the peer protocol between nodes, version 1.
 //!
-//! A connection serves one purpose, named in its first message. All messages are archived with rkyv
-//! behind a `u32` little-endian length (of the archive alone, at most [`MESSAGE_BYTES_MAX`]).
-//! [`codec`](super::codec) has the layout.
+//! Each connection serves one purpose, which its first message names. A message is an rkyv archive of at most
+//! [`MESSAGE_BYTES_MAX`], preceded by its length as a little-endian `u32`. [`codec`](super::codec) has the
+//! layout.
 
 use rkyv::{Archive, Deserialize, Serialize};
 
@@ -14,10 +14,10 @@ use crate::time::Micros;
 
 /// The protocol that this release speaks.
 pub const PROTOCOL: u16 = 1;
-/// Longest message in bytes. Frames of large transactions are cut into parts well below.
+/// The size limit of a message in bytes. Large transactions are split into frames well below it.
 pub const MESSAGE_BYTES_MAX: u32 = 256 << 20;
 
-/// Longest question or answer of a call in bytes.
+/// The size limit of a call's request or reply in bytes.
 pub const CALL_BYTES_MAX: u32 = 64 << 20;
 
 /// First message of the side that connects.
@@ -34,72 +34,73 @@ pub enum Purpose {
     Pull(Pull),
     /// Ask for the node's own part of `/v1/status`, once per `StatusRequest`.
     Status,
-    /// Questions of a node of the same site, one after the other, each with one answer.
+    /// Requests from a node of the same site. They are sent one at a time, and each gets one reply.
     Calls,
     /// Copy the history of an instance from the node that captures it.
     Follow(Follow),
 }
 
-/// What a direction wants from a replicator of its source.
+/// A direction's request for the changes of its source.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq)]
 pub struct Pull {
     /// Full name of the source instance, `site.instance`.
     pub source: String,
     pub channel: String,
     pub filter: RowFilter,
-    /// Everything after this (exclusive). None: from the position that the source's node stored for
-    /// this channel when it was first started.
+    /// Start after this SCN (exclusive). With `None`, start at the position that the source's node stored
+    /// when the channel was first started.
     pub after: Option<Scn>,
-    /// The target had everything up to here (inclusive) once, and gets it again: of it, only what no later change of
-    /// the same row has replaced.
+    /// The target has already received everything up to this SCN (inclusive) once. Of those changes, only the
+    /// ones that no later change of the same row has replaced are sent again.
     pub renews_to: Option<Scn>,
     /// Bytes of frames that may be sent before more credit comes.
     pub credit_bytes: u64,
-    /// What follows the welcome is to be compressed ([`pack`](super::pack)): the line between the nodes
-    /// leads from site to site.
+    /// [Compress](super::pack) everything after the welcome, because the nodes are at different sites.
     pub packed: bool,
 }
 
-/// Answers to `Hello`, and what follows on a pull.
+/// The messages from the node that accepted the connection.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq)]
 pub enum FromServer {
     /// The connection is accepted.
     Welcome { protocol: u16, node: String },
-    /// Refused, in one line.
+    /// The request is refused, with a one-line reason.
     Refused { reason: String, retry: bool },
-    /// First answer to a pull: where it begins (exclusive), and the server id of the source's server
-    /// now, as its node knows it; 0: not known yet.
+    /// The first reply to a pull. It has the starting SCN (exclusive), and the id of the source's current
+    /// server, or 0 if that is not known yet.
     Begins { after: Scn, server_id: u32 },
     /// Catalog entries that the next frames name.
     Catalog(Vec<CatalogEntry>),
-    /// Frames, one right behind the other, each as the event buffer holds it or cut down to the rows
-    /// wanted. The parts of a large transaction that are sent are numbered from 0 without gaps, and its
-    /// last part is sent, without rows if need be, when any part was.
+    /// Concatenated frames, each as the event buffer stores it or reduced to the wanted rows. The sent parts
+    /// of a large transaction are numbered from 0 without gaps. If any part was sent, the last one is sent
+    /// too, even without rows.
     Frames(Vec<u8>),
-    /// Everything up to here (inclusive) was read, and what was wanted of it sent; the source's
-    /// time there and the server's clock now; bytes that the source's buffer is ahead of it.
+    /// Everything up to `scn` (inclusive) has been read, and the wanted rows have been sent. `source_time` is
+    /// the source's time at that SCN, `sent_at` is the sender's clock now, and `behind_bytes` is how far the
+    /// source's event buffer is ahead.
     Progress { scn: Scn, source_time: Micros, sent_at: Micros, behind_bytes: u64 },
-    /// Answer to a `StatusRequest`: JSON.
+    /// The reply to a `StatusRequest`, as JSON.
     Status(String),
-    /// Everything that the source passes on in this direction, and that was older than `floor` at its
-    /// origin, is in the history up to `scn`. Said before progress, and only of a source that passes on.
+    /// Every change that the source relays in this direction, and that is older than `floor` at its origin,
+    /// is in the history up to `scn`. Only a relaying source sends this, before `Progress`.
     Floor { scn: Scn, floor: Micros },
-    /// Answer to a `Call`, at most [`CALL_BYTES_MAX`].
+    /// The reply to a `Call`, of at most [`CALL_BYTES_MAX`].
     Answer(Vec<u8>),
-    /// To a follower, beside `Catalog` and `Frames`, which come as the event buffer holds them.
+    /// A message to a follower. Followers also get `Catalog` and `Frames`, exactly as the event buffer stores
+    /// them.
     ToFollower(Box<ToFollower>),
-    /// The server of a pull stands still until it gets credit.
+    /// The sender of a pull is blocked until it gets credit.
     OutOfCredit,
 }
 
-/// What the connecting side says after `Hello`.
+/// The messages that the connecting node sends after `Hello`.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq)]
 pub enum FromClient {
-    /// More credit, in bytes of frames; 0 says only that the client is there.
+    /// Grants more credit, in bytes of frames. A credit of 0 is a keepalive.
     Credit {
         bytes: u64,
     },
     StatusRequest,
-    /// A question, at most [`CALL_BYTES_MAX`].
+    /// A request of at most [`CALL_BYTES_MAX`].
     Call(Vec<u8>),
 }

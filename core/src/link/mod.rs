@@ -1,4 +1,8 @@
-//! The peer link: what nodes say to each other over TCP, as length-prefixed rkyv messages.
+//! The peer protocol, with which nodes talk to each other over TCP in length-prefixed rkyv messages.
+//!
+//! A connection carries a *pull* (the stream of a source's changes to a direction), a follower's copy of an
+//! instance's history, status requests, or calls within a site. This module has the messages and the state
+//! machines, and performs no I/O.
 
 pub mod codec;
 pub mod credit;

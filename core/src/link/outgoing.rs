@@ -1,4 +1,7 @@
-//! The serving side of a pull, as a pure engine: what of each frame goes out, and what must go first.
+//! The sending side of a pull, the stream of frames from a source's node to a direction.
+//!
+//! It filters each frame of the event buffer down to the rows that the direction wants, and lists the catalog
+//! entries that must be sent first. It performs no I/O.
 
 use std::collections::HashSet;
 
@@ -18,13 +21,14 @@ use crate::transaction::{ArchivedBody, Body, Part, RowStamp, Rows, Transaction};
 /// What to do with one frame of the buffer.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Passed {
-    /// To be sent; None: nothing of it is wanted.
+    /// The frame to send, or `None` if none of it is wanted.
     pub frame: Option<Bytes>,
-    /// Catalog entries to send before the frame: it names them and this connection has not had them.
+    /// The catalog entries to send first, because the frame refers to them and this connection has not had
+    /// them.
     pub catalog: Vec<CatalogId>,
-    /// It was the instance's heartbeat.
+    /// The frame was the instance's heartbeat.
     pub heartbeat: bool,
-    /// Rows that the filter held back.
+    /// How many rows the filter removed.
     pub rows_filtered: u64,
 }
 
@@ -35,12 +39,12 @@ pub struct Outgoing {
     known: HashSet<CatalogId>,
     tables: KnownTables,
     completed: Scn,
-    /// The transaction of the frame that was passed last.
+    /// The transaction of the last processed frame.
     passing: Scn,
     source_time: Micros,
-    /// How far what the source passes on has come; nothing is said where it passes nothing on.
+    /// The floor of the changes that the source relays. None is announced if it relays nothing.
     pub floor: SaidFloor,
-    /// Parts sent of the large transaction under way.
+    /// How many parts of the current large transaction have been sent.
     parts_sent: u32,
 }
 
@@ -59,39 +63,39 @@ impl Outgoing {
         }
     }
 
-    /// Everything up to here (inclusive) was passed.
+    /// Returns the SCN up to which (inclusive) everything has been processed.
     pub fn completed(&self) -> Scn {
         self.completed
     }
 
-    /// The SCN of the transaction whose frame was passed last, even if more parts of it follow.
+    /// Returns the SCN of the last processed frame's transaction, even if more parts of it follow.
     pub fn passing(&self) -> Scn {
         self.passing
     }
 
-    /// The source's time at [`Outgoing::completed`]: of its heartbeat's writer or of the commit.
-    /// [`Micros::ZERO`] until a frame was passed.
+    /// Returns the source's time at [`Outgoing::completed`], which is when the heartbeat was written or the
+    /// transaction committed. Returns [`Micros::ZERO`] until a frame has been processed.
     pub fn source_time(&self) -> Micros {
         self.source_time
     }
 
-    /// A large transaction was begun and its last part has not been sent: it cannot be read again on
-    /// this connection.
+    /// Returns whether a large transaction is partly sent. Such a transaction cannot be read again on this
+    /// connection.
     pub fn is_midway(&self) -> bool {
         self.parts_sent > 0
     }
 
-    /// Everything up to `scn` (inclusive) is known to have been passed.
+    /// Records that everything up to `scn` (inclusive) has been processed.
     pub fn passed_up_to(&mut self, scn: Scn) {
         self.completed = self.completed.max(scn);
     }
 
-    /// Passes one frame. Frames come in SCN order; of what was passed before, nothing goes out again
-    /// (a reader that begins after a large transaction still sees its later parts, whose SCNs are
-    /// greater than the transaction's own).
+    /// Processes one frame. Frames must come in SCN order. Nothing is sent twice, although a reader that
+    /// starts after a large transaction still sees its later parts, whose SCNs are greater than the
+    /// transaction's own.
     ///
-    /// The parts of a large transaction that go out are numbered anew without gaps, and its last part
-    /// goes out, empty if need be, exactly when any part did: the other side can rely on both.
+    /// The sent parts of a large transaction are renumbered without gaps. Its last part is sent, even if
+    /// empty, exactly when any other part was. The receiver relies on both.
     ///
     /// # Errors
     /// The frame is damaged.
@@ -102,7 +106,8 @@ impl Outgoing {
         }
     }
 
-    /// Passes a whole transaction of which all or nothing is wanted; None: look closer.
+    /// The fast path for a whole transaction of which all rows or none are wanted. Returns `None` if the
+    /// frame must be decoded.
     fn pass_at_a_glance(&mut self, frame: &Bytes) -> Result<Option<Passed>, FrameError> {
         let Some((prefix, header)) = frame::view(frame)? else { return Ok(None) };
         let scn = prefix.scn.transaction();
@@ -126,7 +131,8 @@ impl Outgoing {
         Ok(Some(passed))
     }
 
-    /// The same without the rows for which `replaced` holds, given the SCN of their transaction.
+    /// Like [`Outgoing::pass`], but omits the rows for which `replaced` is true. That function gets the SCN
+    /// of the row's transaction.
     ///
     /// # Errors
     /// The frame is damaged.
@@ -180,13 +186,13 @@ impl Outgoing {
         Ok(passed)
     }
 
-    /// It is the last part of a large transaction, without rows, and no part before it was wanted.
+    /// Returns whether this is the empty last part of a large transaction of which nothing was sent.
     fn ends_nothing(&self, cut: &Transaction) -> bool {
         self.parts_sent == 0
             && cut.rows().is_some_and(|rows| rows.rows.is_empty() && rows.part.is_some_and(|part| part.last))
     }
 
-    /// Gives the part its number among those sent; true if it had another.
+    /// Gives the part its number among the sent parts, and returns whether that changed its number.
     fn number_part(&mut self, transaction: &mut Transaction) -> bool {
         let Body::Rows(Rows { part: Some(part), .. }) = &mut transaction.header.body else {
             return false;
@@ -211,9 +217,8 @@ impl Outgoing {
     }
 }
 
-/// Bytes of binlog between two SCNs of a source, as far as they tell: exact within one file; across
-/// files the newest file's bytes, and as many again for each file between, at most `held` (what the
-/// event buffer holds).
+/// Estimates the bytes of binlog between two SCNs of a source. The result is exact within one file. Across
+/// files, each counts as large as the newest, up to `held`, the size of the event buffer's contents.
 pub fn bytes_behind(at: Scn, newest: Scn, held: u64) -> u64 {
     if newest <= at {
         0

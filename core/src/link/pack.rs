@@ -1,6 +1,7 @@
-//! Compression of what a pull gets over a line between sites: everything behind the welcome is one zstd
-//! stream, flushed at each write. Its window goes on from write to write, as the rows of a table resemble
-//! those sent before.
+//! Compresses the changes that are sent between sites.
+//!
+//! Everything after the welcome message is one zstd stream, which is flushed at each write. The compression
+//! window carries over between writes, because a table's rows resemble those sent before.
 
 use std::io;
 
@@ -11,12 +12,12 @@ use zstd::stream::raw::{
 
 use super::codec::{CodecError, Decoder, LinkMessage};
 
-/// The first of zstd's fast levels: it makes frames as small as level 1 does, in two thirds of the time. A link should
-/// wait for its line, not for a processor.
+/// The first of zstd's fast levels. It makes frames as small as level 1 does, in two thirds of the time. The
+/// network should limit the throughput, not the CPU.
 const LEVEL: i32 = -1;
-/// Bytes that both sides remember, as a power of two. The reading side refuses to remember more.
+/// The base-2 logarithm of the compression window in bytes. The receiver rejects a larger window.
 const WINDOW_LOG: u32 = 19;
-/// Bytes that are unpacked at a time, whatever they were packed from.
+/// At most this many bytes are decompressed at a time, whatever the compression ratio.
 const UNPACKED_BYTES: usize = 128 << 10;
 
 /// The sending side's state.
@@ -33,7 +34,8 @@ impl Packer {
         configured.expect("level and window are ones that zstd has")
     }
 
-    /// Appends to `out` what the other side needs to read all of `plain`.
+    /// Compresses and flushes `plain`, so that the receiver can read all of it from what is appended to
+    /// `out`.
     pub fn pack(&mut self, plain: &[u8], out: &mut Vec<u8>) {
         const GROWTH: usize = 32 << 10;
         let mut input = InBuffer::around(plain);
@@ -58,13 +60,13 @@ impl Default for Packer {
     }
 }
 
-/// The reading side's state: the window, and at most [`UNPACKED_BYTES`] that were not taken yet. However
-/// much a few bytes unpack to, no more of it is held than the message under way.
+/// The receiving side's state. It holds the window and at most [`UNPACKED_BYTES`] of unread output. However
+/// much the input expands, only the current message is kept in memory.
 pub struct Unpacker {
     unzip: Unzip<'static>,
     plain: Vec<u8>,
     taken: usize,
-    /// The last round filled `plain`: there may be more without further input.
+    /// The last call filled `plain`, so there may be more output without further input.
     more: bool,
 }
 
@@ -78,11 +80,11 @@ impl Unpacker {
         Unpacker { unzip, plain: Vec::with_capacity(UNPACKED_BYTES), taken: 0, more: false }
     }
 
-    /// The next message that `decoder` finds in what `packed` holds; None when all of `packed` was taken
-    /// before that.
+    /// Returns the next message in `packed`, or `None` if `packed` ends first.
     ///
     /// # Errors
-    /// What was packed is no message, or nothing was packed; both states are of no further use then.
+    /// The bytes cannot be decompressed, or are not a message. Neither this value nor `decoder` can be used
+    /// afterwards.
     pub fn feed<T: LinkMessage>(
         &mut self,
         decoder: &mut Decoder,
@@ -102,7 +104,7 @@ impl Unpacker {
         }
     }
 
-    /// Replaces what was taken by the next bytes.
+    /// Replaces the consumed output with the next decompressed bytes.
     fn unpack(&mut self, packed: &mut impl Buf) -> io::Result<()> {
         self.plain.clear();
         self.taken = 0;

@@ -1,26 +1,27 @@
-//! How two nodes prove to each other that they know the cluster's token, before anything else is said.
+//! Mutual authentication at the start of a peer connection. Two nodes prove to each other that they know the
+//! cluster's token.
 //!
-//! Each side sends a nonce and then HMAC-SHA256 (RFC 2104) over its role, both nonces and the names, so
-//! that neither a recorded proof nor one sent back to who made it holds. The layout has nothing to do with
-//! the protocol and stays the same in every one to come: nodes that cannot talk are told so once they have
-//! proven themselves.
+//! Each side sends a nonce, and then an HMAC-SHA256 (RFC 2104) over its role, both nonces and the names. A
+//! proof can therefore neither be replayed nor be reflected to its sender. The layout is the same in all
+//! protocol versions, so incompatible nodes learn of that only after they have authenticated.
 //!
-//! | step | from | bytes | meaning |
+//! | Step | From | Bytes | Meaning |
 //! |---|---|---|---|
-//! | 1 | calling | 0..8 | the preamble of [`codec`](super::codec), its byte 6 is 1 |
-//! | | | 8..40 | nonce |
-//! | 2 | called | 0..4 | `WEFT` |
-//! | | | 4..36 | nonce |
-//! | 3 | calling | 0..65 | its cluster: length, text, zeros |
-//! | | | 65..130 | its node, likewise |
-//! | | | 130..162 | proof |
-//! | 4 | called | 0..4 | `WEFT` |
-//! | | | 4..69 | its node |
-//! | | | 69..101 | proof |
+//! | 1 | caller | 0..8 | The preamble of [`codec`](super::codec), with byte 6 set to 1. |
+//! | | | 8..40 | A nonce. |
+//! | 2 | callee | 0..4 | `WEFT` |
+//! | | | 4..36 | A nonce. |
+//! | 3 | caller | 0..65 | The cluster's name, as its length, its text and zero padding. |
+//! | | | 65..130 | The caller's name in the same form. |
+//! | | | 130..162 | The proof. |
+//! | 4 | callee | 0..4 | `WEFT` |
+//! | | | 4..69 | The callee's name. |
+//! | | | 69..101 | The proof. |
 //!
-//! The calling side shows its names and proof first: it calls who its configuration names, while anybody
-//! may call. Then the connection goes on as one without a token, from the preamble. Instead of 2 and 4 a
-//! message [`FromServer::Refused`](super::message::FromServer) may come: no length of a message reads `WEFT`.
+//! The caller reveals its names and proof first, because it dials a configured address, whereas anybody may
+//! call. The connection then continues like one without a token, from the preamble. The message
+//! [`FromServer::Refused`](super::message::FromServer) may replace step 2 or 4, which is unambiguous because
+//! no message length reads `WEFT`.
 
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
@@ -30,26 +31,27 @@ use crate::link::codec::TokensDiffer;
 
 /// Length of a nonce in bytes.
 pub const NONCE_BYTES: usize = 32;
-/// Length of what the calling side introduces itself with.
+/// The length of the caller's message in step 3.
 pub const INTRODUCTION_BYTES: usize = 2 * NAME_BYTES + PROOF_BYTES;
-/// Length of the answer to it.
+/// The length of the callee's reply in step 4.
 pub const ANSWER_BYTES: usize = MAGIC.len() + NAME_BYTES + PROOF_BYTES;
 /// Shortest token in bytes.
 pub const TOKEN_BYTES_MIN: usize = 16;
 
-/// A name of at most 64 bytes behind its length.
+/// The size of a name field, which is a length byte and up to 64 bytes of text.
 const NAME_BYTES: usize = 65;
 const PROOF_BYTES: usize = 32;
 
-/// Drawn anew for each connection.
+/// A random value that is drawn for each connection.
 pub type Nonce = [u8; NONCE_BYTES];
 
-/// The tokens of a cluster while it changes from one to another: the first is shown, all are taken.
+/// The tokens of a cluster. There are several during a token rotation. The node authenticates with the first,
+/// and accepts all of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterTokens(Vec<ClusterToken>);
 
 impl ClusterTokens {
-    /// The tokens of a file's content, one a line. None if there is none, or one of less than
+    /// Reads one token from each line of a file. Returns `None` if there is no token, or one is shorter than
     /// [`TOKEN_BYTES_MIN`].
     pub fn read(content: &[u8]) -> Option<ClusterTokens> {
         let lines = content.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
@@ -58,12 +60,12 @@ impl ClusterTokens {
         tokens.filter(|tokens| !tokens.is_empty()).map(ClusterTokens)
     }
 
-    /// The one that this node proves.
+    /// Returns the token with which this node authenticates.
     pub fn own(&self) -> &ClusterToken {
         &self.0[0]
     }
 
-    /// Every one that another node may prove, [`ClusterTokens::own`] first.
+    /// Returns all accepted tokens, starting with [`ClusterTokens::own`].
     pub fn iter(&self) -> std::slice::Iter<'_, ClusterToken> {
         self.0.iter()
     }
@@ -80,14 +82,14 @@ impl std::fmt::Debug for ClusterToken {
 }
 
 impl ClusterToken {
-    /// The token of a line: white space around it does not count. None if less than
-    /// [`TOKEN_BYTES_MIN`] are left.
+    /// Reads a token from a line, without the surrounding whitespace. Returns `None` if it is shorter than
+    /// [`TOKEN_BYTES_MIN`].
     pub fn read(content: &[u8]) -> Option<ClusterToken> {
         let token = content.trim_ascii();
         (token.len() >= TOKEN_BYTES_MIN).then(|| ClusterToken(token.to_vec()))
     }
 
-    /// A key for one purpose; what it signs tells nothing of the keys of others.
+    /// Derives a key for one purpose. Its signatures reveal nothing about the keys for other purposes.
     pub fn key(&self, purpose: &str) -> [u8; 32] {
         let mut mac = mac_with(&self.0);
         mac.update(purpose.as_bytes());
@@ -95,21 +97,21 @@ impl ClusterToken {
     }
 }
 
-/// The names that the calling side gave, and proved to be those of a holder of the token.
+/// The authenticated names of the calling node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Caller {
     pub cluster: String,
     pub node: String,
 }
 
-/// What the proofs of one connection are made of.
+/// The inputs to the proofs of one connection.
 #[derive(Debug, Clone)]
 pub struct Challenge {
     key: [u8; 32],
     calling: Nonce,
     called: Nonce,
-    /// What only the two ends of this very connection know, as TLS exports it (RFC 5705); empty without.
-    /// A proof that somebody between passes on holds for another connection.
+    /// The TLS channel binding (RFC 5705), or empty without TLS. It makes a proof invalid if a man in the
+    /// middle forwards it to another connection.
     binding: Vec<u8>,
 }
 
@@ -118,10 +120,10 @@ impl Challenge {
         Challenge { key: token.key("weft peer link"), calling, called, binding: binding.to_vec() }
     }
 
-    /// Step 3.
+    /// Builds the message of step 3.
     ///
     /// # Panics
-    /// A name is longer than 64 bytes: the configuration has refused it.
+    /// A name is longer than 64 bytes, which the configuration does not allow.
     pub fn introduce(&self, caller: &Caller) -> [u8; INTRODUCTION_BYTES] {
         let mut bytes = [0; INTRODUCTION_BYTES];
         put_name(&mut bytes[..NAME_BYTES], &caller.cluster);
@@ -131,10 +133,10 @@ impl Challenge {
         bytes
     }
 
-    /// Who calls.
+    /// Verifies the message of step 3, and returns the caller.
     ///
     /// # Errors
-    /// The proof does not hold.
+    /// The proof is invalid.
     pub fn meet(&self, introduction: &[u8; INTRODUCTION_BYTES]) -> Result<Caller, TokensDiffer> {
         let (names, proof) = introduction.split_at(2 * NAME_BYTES);
         self.mac(b"calling", names).verify_slice(proof).map_err(|_| TokensDiffer)?;
@@ -142,10 +144,10 @@ impl Challenge {
         Ok(Caller { cluster: read_name(cluster)?, node: read_name(node)? })
     }
 
-    /// Step 4, of the node `own`.
+    /// Builds the reply of step 4 for the node `own`.
     ///
     /// # Panics
-    /// As [`Challenge::introduce`].
+    /// See [`Challenge::introduce`].
     pub fn answer(&self, caller: &Caller, own: &str) -> [u8; ANSWER_BYTES] {
         let mut bytes = [0; ANSWER_BYTES];
         let (magic, rest) = bytes.split_at_mut(MAGIC.len());
@@ -156,10 +158,10 @@ impl Challenge {
         bytes
     }
 
-    /// The node that answered `caller`.
+    /// Verifies the reply of step 4, and returns the callee's name.
     ///
     /// # Errors
-    /// The proof does not hold.
+    /// The proof is invalid.
     pub fn check_answer(&self, caller: &Caller, answer: &[u8; ANSWER_BYTES]) -> Result<String, TokensDiffer> {
         let (name, proof) = answer[MAGIC.len()..].split_at(NAME_BYTES);
         self.answer_mac(caller, name).verify_slice(proof).map_err(|_| TokensDiffer)?;
@@ -174,7 +176,8 @@ impl Challenge {
         self.mac(b"called.", &names)
     }
 
-    /// Everything but the binding has one length for each role, so no two inputs read alike.
+    /// Every input except the binding has a fixed length for each role, so their concatenation is
+    /// unambiguous.
     fn mac(&self, role: &[u8; 7], names: &[u8]) -> Hmac<Sha256> {
         let mut mac = mac_with(&self.key);
         for part in [role, &self.calling[..], &self.called[..], names, &self.binding] {
@@ -184,7 +187,7 @@ impl Challenge {
     }
 }
 
-/// Step 1.
+/// Builds the message of step 1.
 pub fn opening(protocol: u16, nonce: &Nonce) -> [u8; PREAMBLE_BYTES + NONCE_BYTES] {
     let mut bytes = [0; PREAMBLE_BYTES + NONCE_BYTES];
     bytes[..PREAMBLE_BYTES].copy_from_slice(&preamble(protocol));

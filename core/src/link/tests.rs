@@ -1,4 +1,4 @@
-//! Both engines of a pull together, without any connection.
+//! Tests the sending and receiving sides of a pull together, without a connection.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -86,8 +86,8 @@ fn begun(after: Scn) -> Incoming {
 }
 
 proptest! {
-    /// Whatever is wanted of large transactions, the parts that go out count up from 0 and end, and
-    /// the other side takes them all.
+    /// Whichever rows of large transactions are wanted, the sent parts are numbered from 0, include a last
+    /// part, and are all accepted by the receiver.
     #[test]
     fn what_goes_out_is_what_may_come_in(
         transactions in proptest::collection::vec(proptest::collection::vec(any::<bool>(), 1..6), 1..20),

@@ -1,3 +1,5 @@
+//! Tests how gossip messages are split, authenticated and reassembled, and that replays are rejected.
+
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -41,7 +43,7 @@ fn a_message_arrives_once_however_often_its_datagram_does() {
     for _ in 0..3 {
         assert_eq!(b.receive(NOW, &keys(), at(9), &said[0]), Err(Refused::Stale));
     }
-    // The one that was called knows the way back without a knock.
+    // The receiver can reply without a probe.
     assert_eq!(b.send(NOW, &keys(), at(1), b"hello").len(), 1);
 }
 
@@ -66,7 +68,7 @@ fn what_was_said_to_a_node_does_not_reach_the_one_that_follows_it() {
     let mut restarted = Exchange::new(Life(3));
     let answer = restarted.receive(NOW, &keys(), at(1), &recorded[0]);
     let Ok(Received::Outdated(welcome)) = answer else { panic!("{answer:?}") };
-    // It tells the sender who is there now.
+    // The reply tells the sender the new incarnation.
     assert_eq!(a.receive(NOW, &keys(), at(2), &welcome), Ok(Received::Nothing));
     let said = a.send(NOW, &keys(), at(2), b"new");
     assert_eq!(restarted.receive(NOW, &keys(), at(1), &said[0]), Ok(Received::Message(b"new".to_vec())));
@@ -82,7 +84,7 @@ fn a_node_that_answers_from_another_address_is_found_at_the_one_dialled() {
     assert_eq!(a.receive(NOW, &keys(), at(77), &welcome), Ok(Received::Nothing));
     let said = a.send(NOW, &keys(), at(2), b"hello");
     assert_eq!(b.receive(NOW, &keys(), at(1), &said[0]), Ok(Received::Message(b"hello".to_vec())));
-    // Nothing comes from the dialled address itself, so it is knocked at again after a while.
+    // Nothing arrives from the dialled address itself, so it is probed again after a while.
     assert_eq!(a.send(NOW + Duration::from_secs(1), &keys(), at(2), b"hello").len(), 2);
 }
 
@@ -149,7 +151,7 @@ proptest! {
     fn no_datagram_makes_the_reader_panic(bytes: Vec<u8>, from: u64, to in 0..4u64, number: u64, part: u8) {
         let mut b = acquainted().1;
         let _ = b.receive(NOW, &keys(), at(1), &bytes);
-        // Nor does one that knows the key and sends nonsense.
+        // Nor does a sender that has the key but sends nonsense.
         for kind in [PacketKind::Knock, PacketKind::Welcome, PacketKind::Part] {
             for parts in [0, 1, part, 255] {
                 let (from, to) = (Life(from), Life(to));

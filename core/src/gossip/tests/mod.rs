@@ -1,3 +1,5 @@
+//! Tests of the gossip protocol.
+
 mod exchange;
 mod roll;
 mod said;

@@ -1,3 +1,5 @@
+//! Tests the failure detector, and the detection of two nodes with the same id.
+
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -10,7 +12,7 @@ fn run(id: &str, generation: u64, port: u16) -> NodeRun {
     NodeRun { id: id.into(), generation, address: SocketAddr::from(([10, 0, 0, 1], port)) }
 }
 
-/// What a node hears: the beats of runs, as a test moves them.
+/// The heartbeat counters that one node sees, which the test advances.
 struct World {
     roll: Roll,
     now: Duration,
@@ -32,7 +34,7 @@ impl World {
         self.sightings.push(Sighting { run, beat: 1, leaving: false, place, said });
     }
 
-    /// Time passes in which only these runs beat, all others are silent.
+    /// Advances the time. Only these runs send heartbeats.
     fn pass(&mut self, millis: u64, beating: &[&NodeRun]) {
         for _ in 0..millis / 100 {
             for sighting in self.sightings.iter_mut().filter(|sighting| beating.contains(&&sighting.run)) {
@@ -99,7 +101,7 @@ fn the_dead_are_forgotten_after_a_day() {
     let mut world = World::of(run("a", 1, 1));
     world.hear_of(other.clone());
     world.pass(500, &[&other]);
-    // Gossip itself tells of the dead for minutes only.
+    // Gossip reports a dead node for only a few minutes.
     world.sightings.pop();
     world.pass(2000, &[]);
     world.now += Duration::from_secs(23 * 3600);
@@ -131,7 +133,7 @@ fn a_restarted_node_is_in_no_conflict_with_its_former_run() {
     let (former, own) = (run("a", 1, 1), run("a", 2, 9));
     let mut world = World::of(own.clone());
     world.hear_of(former.clone());
-    // The last beats of the dead come by way of others.
+    // The dead node's last heartbeats arrive through other nodes.
     world.pass(1500, &[&own, &former]);
     for _ in 0..100 {
         world.pass(100, &[&own]);

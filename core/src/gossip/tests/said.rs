@@ -1,3 +1,5 @@
+//! Tests the encoding of a node's announcement as keys and values.
+
 use proptest::prelude::*;
 
 use crate::formats::Formats;
