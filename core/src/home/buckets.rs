@@ -1,4 +1,5 @@
-//! Sets of bucket numbers, written as `0-99,200`.
+//! Sets of bucket numbers, written as `0-99,200`. A bucket is a group of keys that moves between home sites
+//! as one unit.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -27,7 +28,7 @@ impl BucketSet {
         self.0.contains(&bucket)
     }
 
-    /// In rising order.
+    /// Returns the buckets in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = u16> + '_ {
         self.0.iter().copied()
     }

@@ -1,4 +1,5 @@
-//! The state of a map that the sites exchange. Every field only grows, so copies can be merged in any order.
+//! The part of a home map that the sites exchange: which site has claimed and opened each bucket. Every field
+//! only grows, so copies can be merged in any order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +10,7 @@ use super::rule::BucketRule;
 use crate::scn::Scn;
 use crate::time::Micros;
 
-/// A site's claim to be the home of a bucket. Of two claims, the greater one holds.
+/// A site's claim to be the home of a bucket. Of two claims, the greater one wins.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct HomeClaim {
     pub generation: u64,
@@ -31,9 +32,9 @@ pub struct AtRisk {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketState {
     pub claim: HomeClaim,
-    /// By site: the generation of the last claim under which it opened the bucket.
+    /// For each site, the generation of the last claim under which it opened the bucket.
     pub opened: BTreeMap<String, u64>,
-    /// By site: the last forced move that left it out.
+    /// For each site, the last forced move that left it out.
     pub at_risk: BTreeMap<String, AtRisk>,
 }
 
@@ -138,7 +139,7 @@ impl SharedMap {
         HomeClaim { generation: greatest.saturating_add(1), site: site.to_owned() }
     }
 
-    /// Takes over what another site knows. A map with another rule is a different map, and is ignored.
+    /// Merges what another site knows. A map with another rule is a different map, and is ignored.
     pub fn merge(&mut self, other: &SharedMap) {
         if other.rule != self.rule {
             return;

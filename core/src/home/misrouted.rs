@@ -1,4 +1,4 @@
-//! Finds the rows that applications wrote at a site that was not their home.
+//! Finds misrouted writes, which are rows that applications wrote at a site other than the rows' home site.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -58,7 +58,7 @@ pub struct MisroutedWrite {
     pub kind: MisroutedKind,
 }
 
-/// Judges the captured transactions of one instance.
+/// Checks the captured transactions of one instance for misrouted writes.
 #[derive(Debug, Clone, Copy)]
 pub struct WriteJudge<'a> {
     pub instance: InstanceId,
@@ -71,7 +71,7 @@ pub struct WriteJudge<'a> {
 }
 
 impl WriteJudge<'_> {
-    /// The writes to list, in binlog order.
+    /// Returns the transaction's misrouted writes in binlog order.
     pub fn judge(&self, transaction: &Transaction) -> Vec<MisroutedWrite> {
         let Some(rows) = transaction.rows() else { return Vec::new() };
         let judged = written_by_applications(rows, self.instance).into_iter();
@@ -110,7 +110,8 @@ impl WriteJudge<'_> {
     }
 }
 
-/// Leaves out replicated and copied rows, and those that Weft wrote as a verdict, a merge or a repair.
+/// Returns the rows that applications wrote. It excludes replicated and copied rows, and those that Weft
+/// wrote to resolve a conflict, to merge or to repair.
 pub fn written_by_applications(rows: &Rows, instance: InstanceId) -> Vec<&RowStamp> {
     let is_local = |row: &&RowStamp| {
         row.version.origin == instance

@@ -1,17 +1,19 @@
-//! Home sites: a map that gives each key one site where it is written.
+//! Home maps, which give each key one site where applications are meant to write it. Keys are grouped into
+//! buckets, which can move between sites.
 //!
-//! The sites share no consensus group. Each stores the greatest claim that it knows for every bucket, and two copies
-//! merge by taking maxima. A site that claims a bucket opens it only after a [`BucketMove`] has finished.
+//! The sites share no consensus group. Each stores the greatest claim that it knows for every bucket, and two
+//! copies merge by taking maxima. A site that claims a bucket opens it for writes only after a [`BucketMove`]
+//! has finished.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `buckets` | sets of bucket numbers |
-//! | `rule` | which bucket a key belongs to |
-//! | `claims` | the state that the sites exchange |
-//! | `site_map` | what one instance stores, and every change to it |
-//! | `moves` | the steps of a move |
-//! | `misrouted` | finds writes that were made at the wrong site |
-//! | `ranks` | which site wins a conflict under the rule `home` |
+//! | `buckets` | Sets of bucket numbers. |
+//! | `rule` | Maps a key to its bucket. |
+//! | `claims` | The state that the sites exchange. |
+//! | `site_map` | The state that one instance stores, and every change to it. |
+//! | `moves` | The steps of a move. |
+//! | `misrouted` | Finds writes that were made at the wrong site. |
+//! | `ranks` | Decides which site wins a conflict under the rule `home`. |
 
 mod buckets;
 mod claims;

@@ -1,4 +1,4 @@
-//! The steps that a new home takes between storing its claim and opening the buckets.
+//! The steps of moving buckets to a new home site, from storing its claim to opening the buckets for writes.
 //!
 //! No progress is stored. Every step may be repeated, so a node that takes over starts again at the first.
 

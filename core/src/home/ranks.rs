@@ -8,7 +8,7 @@ use crate::catalog::is_same_column;
 use crate::filter::referee::{Case, Entry, PureRule, Ruling};
 use crate::instance::InstanceId;
 
-/// How long a conflict waits for a writer's map, in microseconds. After that the last write stays.
+/// How long a conflict waits for a writer's map, in microseconds. After that the last write wins.
 const MAP_WAIT_US: u64 = 60_000_000;
 
 fn open_entries(case: &Case) -> impl DoubleEndedIterator<Item = &Entry> {

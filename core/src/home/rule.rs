@@ -1,4 +1,4 @@
-//! Which bucket a key belongs to.
+//! The rules with which a home map assigns each key to a bucket: by remainder, CRC-32, range or value.
 
 use serde::{Deserialize, Serialize};
 

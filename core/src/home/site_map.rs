@@ -1,4 +1,7 @@
-//! What one instance stores about a map, and every change to it.
+//! The state that one instance stores about a home map, and every change to that state.
+//!
+//! Besides the claims that all sites share, it records which buckets applications may write at this site, and
+//! how far the binlog has been checked for misrouted writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,14 +42,14 @@ struct GuardChange {
 pub struct LateWindow {
     pub buckets: BucketSet,
     pub after: Scn,
-    /// Where the site closed the buckets. `None` while it has not.
+    /// The SCN at which the site closed the buckets, or `None` while they are open.
     pub until: Option<Scn>,
 }
 
 /// One atomic change of a [`SiteMap`]. Each may be repeated without harm.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MapChange {
-    /// Takes over what another site knows.
+    /// Merges what another site knows.
     Merge(SharedMap),
     /// Starts a move to this site. `without` has what was received from each site that a forced move leaves out.
     Claim { buckets: BucketSet, without: BTreeMap<String, Option<(Scn, Micros)>> },
@@ -101,8 +104,8 @@ impl SiteMap {
         !self.late.is_empty()
     }
 
-    /// The next window to search, and how far. It stays behind the ordinary scan, so that a misrouted write is not listed
-    /// as late.
+    /// Returns the next window to search, and the SCN to search up to. It never passes the ordinary scan, so
+    /// that a misrouted write is not listed as late.
     pub fn next_late(&self) -> Option<(&LateWindow, Scn)> {
         let end = |window: &LateWindow| window.until.map_or(self.scanned, |until| until.min(self.scanned));
         self.late.iter().map(|window| (window, end(window))).find(|(window, end)| window.after < *end)

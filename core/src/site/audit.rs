@@ -1,39 +1,41 @@
-//! Who changed what: a log that all nodes of a site have.
+//! The audit log, which records who changed what. It is part of the site's shared state, so every node of the
+//! site has it.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt::Display;
 
 use serde::{Deserialize, Serialize};
 
-/// So many changes are kept; the oldest go first.
+/// The log keeps this many records, and drops the oldest first.
 pub const RECORDS_MAX: usize = 1000;
-/// So many of them are of changes that were refused: whoever may change little, or nothing, pushes out no more.
+/// The limit on records of refused changes, so that a user with few privileges cannot push the other records
+/// out.
 pub const REFUSED_MAX: usize = 100;
-/// Longest text of a record in bytes; what is longer is cut.
+/// The limit on each text of a record in bytes. Longer texts are truncated.
 pub const TEXT_BYTES_MAX: usize = 500;
-/// The same for the detail and the outcome, which list changed keys and quote statements.
+/// The limit for the detail and the outcome, which list changed keys and quote statements.
 pub const DETAIL_BYTES_MAX: usize = 4000;
 
-/// How the outcome of a change begins that was refused.
+/// The prefix of a refused change's outcome.
 const REFUSED: &str = "refused: ";
 
-/// A change that somebody wanted of a node. No text holds a secret.
+/// A change that somebody requested from a node. No text contains a secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// Drawn at random: a record is written twice, before the change and after it.
+    /// A random id. It is needed because a record is written twice, before the change and after it.
     pub id: u64,
     /// When it began, in milliseconds since 1970 UTC, by the node's clock.
     pub time_ms: u64,
-    /// Name of the token, or `loopback` where none is asked for.
+    /// The name of the token, or `loopback` if no token is required.
     pub who: String,
-    /// The node that was told.
+    /// The node that received the request.
     pub node: String,
     /// What was done, such as `pause`.
     pub action: String,
-    /// To what, such as `channel orders`.
+    /// The object of the action, such as `channel orders`.
     pub subject: String,
     pub detail: String,
-    /// None: it was under way when this was written, or the node ended then.
+    /// This is `None` while the change is running, or if the node stopped during it.
     pub outcome: Option<String>,
     /// What the change did, if the history shows such changes. Release e7a59f37 ignores this field and never sets it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -62,7 +64,7 @@ pub enum AuditEffect {
 }
 
 impl Record {
-    /// The same, refused.
+    /// Returns the record with a refusal as its outcome.
     #[must_use]
     pub fn refused(self, why: &dyn Display) -> Record {
         Record { outcome: Some(format!("{REFUSED}{why}")), ..self }
@@ -72,9 +74,10 @@ impl Record {
         self.outcome.as_ref().is_some_and(|outcome| outcome.starts_with(REFUSED))
     }
 
-    /// The same, with the effect that the texts of a record from release e7a59f37 imply.
+    /// Adds the effect that the texts of a record from release e7a59f37 imply.
     ///
-    /// That release stored no effect. The texts below are its formats, and must not follow later changes of wording.
+    /// That release stored no effect. The texts below are its formats, and must not follow later changes of
+    /// wording.
     fn with_implied_effect(self) -> Record {
         if self.effect.is_some() || self.outcome.is_none() || self.is_refused() {
             return self;
@@ -90,7 +93,7 @@ impl Record {
         Record { effect: Some(Box::new(effect)), ..self }
     }
 
-    /// The same with every text cut to its limit.
+    /// Truncates every text to its limit.
     #[must_use]
     pub fn cut(mut self) -> Record {
         let short = [&mut self.who, &mut self.node, &mut self.action, &mut self.subject];
@@ -106,7 +109,7 @@ impl Record {
     }
 }
 
-/// The last changes, in the order in which the site heard of them.
+/// The most recent changes, in the order in which the site recorded them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<Record>")]
 pub struct Audit(VecDeque<Record>);
@@ -119,7 +122,7 @@ impl From<Vec<Record>> for Audit {
 }
 
 impl Audit {
-    /// Adds a record, or what became of one that is there; false: that was known.
+    /// Adds a record, or the outcome of an existing one. Returns `false` if nothing was new.
     pub(super) fn note(&mut self, record: Record) -> bool {
         // The entry may come from the stored Raft log, or from a node that is not upgraded yet.
         let record = record.with_implied_effect();
@@ -132,7 +135,8 @@ impl Audit {
         true
     }
 
-    /// One record too many goes: the oldest refusal, where those have more than their share.
+    /// Drops the oldest refusal if there are too many refusals, or else the oldest record if there are too
+    /// many records.
     fn make_room(&mut self) {
         if self.0.iter().filter(|record| record.is_refused()).count() > REFUSED_MAX {
             let oldest = self.0.iter().position(Record::is_refused);
@@ -146,7 +150,7 @@ impl Audit {
         self.0.is_empty()
     }
 
-    /// The newest first.
+    /// Returns the records, newest first.
     pub fn newest(&self) -> impl Iterator<Item = &Record> {
         self.0.iter().rev()
     }
@@ -252,7 +256,7 @@ mod tests {
         for id in 2..2 + 2 * RECORDS_MAX as u64 {
             assert!(audit.note(record(id, None).refused(&"no")));
         }
-        // One that was under way is refused as well.
+        // A change that was running is refused as well.
         assert!(audit.note(record(1, None).refused(&"no")));
         let kept: Vec<_> = audit.newest().map(|record| record.id).collect();
         assert_eq!((kept.len(), kept.last()), (1 + REFUSED_MAX, Some(&0)));

@@ -1,9 +1,11 @@
-//! Whether a node that starts with nothing of an instance serves it, where the site says so.
+//! Decides whether a node that has none of an instance's history accepts an assignment to serve it, or hands
+//! it to a node with a copy.
 //!
-//! One that is back with an empty disk before it was missed still has what was assigned to it. It would read the history from
-//! the binlog again, which lacks what is purged, and the versions of earlier epochs; and those who follow would give up their
-//! whole copies for its own. The leader cannot tell it from a node that is opening its files, so it has to yield by itself.
-//! It may be given an instance later too, by one that has only heard what it held in its last run.
+//! A node that returns with an empty disk before it was missed still has its assignments. It would rebuild
+//! the history from the binlog, which lacks purged files and the versions of earlier epochs, and its
+//! followers would discard their complete copies for that one. The leader cannot distinguish it from a node
+//! that is still opening its files, so the node must yield by itself. It may also be assigned an instance
+//! later, by a leader that only knows what it held in its previous run.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,37 +13,38 @@ use std::time::Duration;
 use super::plan::{Facts, assign, best_copy};
 use super::state::{SiteCommand, SiteState};
 
-/// From its start a node waits so long for the others to say what they hold.
+/// After it starts, a node waits this long for the others to announce what they hold.
 const HEARD_WITHIN: Duration = Duration::from_secs(5);
 
-/// What a node makes of the assignments that it gets while it holds nothing. `tried` are the nodes that it has yielded to: each
-/// gets the instance once, as it may be dead, or as empty.
+/// How a node without history responds to its assignment. `tried` has the nodes that it has yielded to. Each
+/// gets the instance only once, because it may be dead or empty too.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SeatClaim {
-    /// Another node is to serve, or it does not know yet whether one has a copy.
+    /// The instance is assigned to another node, or this node does not know yet whether another has a copy.
     Open { tried: BTreeSet<String> },
-    /// It does not serve under the assignment of this epoch, and proposes another.
+    /// The node declines the assignment with this epoch, and proposes another.
     Yielded { epoch: u64, command: SiteCommand, tried: BTreeSet<String> },
-    /// It does as the site says.
+    /// The node follows the site's assignments.
     Settled,
 }
 
-/// What a node with a lease knows of an instance at its site.
+/// What a node with a lease knows about an instance at its site.
 #[derive(Debug, Clone, Copy)]
 pub struct Hearsay<'a> {
     pub node: &'a str,
     pub state: &'a SiteState,
-    /// All members; those are `alive` that have said what they hold. Whether they still live is left to the leader.
+    /// All members. Here `alive` means that a node has announced what it holds. The leader judges whether it
+    /// is still running.
     pub facts: &'a Facts,
     pub runs_for: Duration,
     pub holds_nothing: bool,
 }
 
 impl SeatClaim {
-    /// Of a node that has just started.
+    /// The state of a node that has just started.
     pub const OPEN: SeatClaim = SeatClaim::Open { tried: BTreeSet::new() };
 
-    /// What it is with this knowledge.
+    /// Returns the next state, given what the node knows now.
     pub fn next(&self, instance: &str, hearsay: Hearsay<'_>) -> SeatClaim {
         let Hearsay { node, state, facts, runs_for, holds_nothing } = hearsay;
         let mut tried = match self {
@@ -50,7 +53,7 @@ impl SeatClaim {
             SeatClaim::Yielded { epoch, .. } if *epoch == state.epoch_of(instance) => return self.clone(),
             SeatClaim::Open { tried } | SeatClaim::Yielded { tried, .. } => tried.clone(),
         };
-        // A group that was founded anew has assigned nothing yet, and may have copies all the same.
+        // A group that was bootstrapped again has assigned nothing yet, but its nodes may still have copies.
         let Some(assigned) = state.instances.get(instance).filter(|assigned| assigned.node == node) else {
             return SeatClaim::Open { tried };
         };
@@ -95,7 +98,7 @@ mod tests {
         NodeFacts { alive: true, ..NodeFacts::default() }
     }
 
-    /// Of "a", which may still hear what its last run said.
+    /// Returns the next state of node "a", which may still hear the announcements of its previous run.
     fn next(claim: &SeatClaim, state: &SiteState, [b, c]: [NodeFacts; 2], runs_for: Duration) -> SeatClaim {
         let nodes = [("a".into(), holds(900)), ("b".into(), b), ("c".into(), c)].into();
         let facts = Facts { nodes, ..Facts::default() };
@@ -125,7 +128,7 @@ mod tests {
         }
     }
 
-    /// To whom "a" yields, each time that it has looked at the assignments so far; None: to nobody.
+    /// Returns the node to which "a" yields after each assignment, if any.
     fn yields(assigned: &[&str], others: &[NodeFacts; 2]) -> (Vec<Option<String>>, SeatClaim) {
         let mut claim = SeatClaim::OPEN;
         let look = |count| {
@@ -158,8 +161,8 @@ mod tests {
         assert_eq!(next(&yielded, &state, [holds(6), holds(5)], HEARD_WITHIN), yielded);
     }
 
-    /// Two of three nodes were back empty. The one that had served yielded to the other, of which it had heard the last run. That
-    /// one served, and the third gave up the only copy.
+    /// Two of three nodes returned empty. The one that had served yielded to the other, based on that node's
+    /// previous run. The other node then served, and the third discarded the only copy.
     #[test]
     fn it_yields_what_it_is_given_later_too() {
         assert_eq!(yields(&["b", "a"], &[empty(), holds(5)]).0, [None, Some("c".to_owned())]);

@@ -1,10 +1,12 @@
-//! Leases: until when a node may act on what was agreed, told without a common clock.
+//! Leases, which limit how long a node may act on the site's shared state. They need no synchronized clocks.
 //!
-//! Times are a node's own: since it started, by a clock that only goes forward. A leader has a lease from
-//! the moment when it asked a quorum that answered. It grants leases to the others from the moment when
-//! they last answered it, and names that moment as they did: what was long under way grants nothing.
-//! No lease outlasts the leader's own, and a node is silent for the leader for at least as long as since
-//! it answered. So whoever is given the work of a silent node later than the lease's length has it alone.
+//! Each node measures time since its own start, on a monotonic clock. The leader's lease starts when it sent
+//! a request that a quorum answered. A follower's lease starts at its last reply to the leader, and the grant
+//! quotes the follower's own clock reading from that reply, so a delayed grant extends nothing. No lease
+//! outlasts the leader's.
+//!
+//! Once the leader has not heard from a node for the length of a lease, that node's lease has therefore
+//! expired, and its work can safely be given to another node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,25 +15,25 @@ use serde::{Deserialize, Serialize};
 
 use super::member::NodeId;
 
-/// A lease as a leader grants it with each append.
+/// The lease that a leader grants with each Raft append request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
-    /// The receiver's own time, as it said it in its last answer.
+    /// The receiver's own clock reading, from its last reply.
     pub stamp: Duration,
-    /// How long the lease holds from then on.
+    /// How long the lease lasts from that reading.
     pub good_for: Duration,
 }
 
-/// Who was heard when, and what follows for this node's lease.
+/// Tracks when other nodes were last heard from, and derives this node's lease from that.
 #[derive(Debug)]
 pub struct Contacts {
     own: NodeId,
     /// Length of a lease.
     lease: Duration,
-    /// The lease holds until then (exclusive).
+    /// The lease is valid until this time (exclusive).
     until: Duration,
     leading: Option<Leading>,
-    /// Who led this node last, and when that was.
+    /// The last leader that this node heard from, and when.
     led_by: Option<(NodeId, Duration)>,
 }
 
@@ -39,20 +41,20 @@ pub struct Contacts {
 struct Leading {
     term: u64,
     since: Duration,
-    /// Sets of voters of which each must have a majority; two while the members change.
+    /// The sets of voters that must each have a majority. There are two during a membership change.
     voters: Vec<BTreeSet<NodeId>>,
-    /// All that was agreed before this term is applied here.
+    /// This node has applied everything that was committed before this term.
     caught_up: bool,
     heard: BTreeMap<NodeId, HeardAnswer>,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct HeardAnswer {
-    /// When the question was sent that was answered; the newest.
+    /// When the newest request that the node answered was sent.
     asked: Duration,
-    /// When the answer came.
+    /// When the reply arrived.
     answered: Duration,
-    /// What the node's own clock said when it answered.
+    /// The node's own clock reading in the reply.
     stamp: Duration,
     /// It was granted a lease in this term.
     granted: bool,
@@ -63,7 +65,8 @@ impl Contacts {
         Contacts { own, lease, until: Duration::ZERO, leading: None, led_by: None }
     }
 
-    /// This node leads in `term`, with these sets of voters. To be said again whenever one changes.
+    /// Records that this node leads in `term` with these sets of voters. Call it again whenever an argument
+    /// changes.
     pub fn lead(&mut self, term: u64, voters: Vec<BTreeSet<NodeId>>, caught_up: bool, now: Duration) {
         match &mut self.leading {
             Some(leading) if leading.term == term => {
@@ -77,13 +80,15 @@ impl Contacts {
         }
     }
 
-    /// This node does not lead. The lease that it had holds on: nobody is given its work before.
+    /// Records that this node is not the leader. Its lease stays valid, because its work is not reassigned
+    /// before the lease expires.
     pub fn follow(&mut self, now: Duration) {
         self.holds(now);
         self.leading = None;
     }
 
-    /// An append of this node in `term`, sent at `asked`, was answered now; `stamp` is the other's time.
+    /// Records a reply to an append request that this node sent at `asked` in `term`. `stamp` is the other
+    /// node's clock reading.
     pub fn answered(&mut self, term: u64, by: NodeId, asked: Duration, stamp: Duration, now: Duration) {
         let Some(leading) = self.leading.as_mut().filter(|leading| leading.term == term) else { return };
         let news = HeardAnswer { asked, answered: now, stamp, granted: false };
@@ -93,7 +98,8 @@ impl Contacts {
         }
     }
 
-    /// What to grant to a node with the next append; None: it was not heard yet, or there is no lease.
+    /// Returns the lease to grant with the next append request, or `None` if the node has not replied yet or
+    /// this node has no lease.
     pub fn grant(&mut self, to: NodeId, now: Duration) -> Option<Grant> {
         if !self.holds(now) {
             return None;
@@ -114,8 +120,8 @@ impl Contacts {
             })
     }
 
-    /// An append of `leader` was accepted now. `caught_up`: all that was agreed, as far as the leader
-    /// said, is applied here; a node that has no lease gets none before.
+    /// Records an accepted append request from `leader`. `caught_up` means that this node has applied
+    /// everything that the leader reported as committed. A node without a lease gets none until then.
     pub fn led(&mut self, leader: NodeId, grant: Option<Grant>, caught_up: bool, now: Duration) {
         self.led_by = Some((leader, now));
         if let Some(grant) = grant.filter(|grant| grant.stamp <= now)
@@ -125,12 +131,12 @@ impl Contacts {
         }
     }
 
-    /// Whether a leader was heard within this time.
+    /// Returns whether a leader was heard from within `time`.
     pub fn led_within(&self, time: Duration, now: Duration) -> bool {
         self.led_by.is_some_and(|(_, at)| now < at + time)
     }
 
-    /// This node gives up its lease: it is about to stop.
+    /// Gives up the lease, because this node is about to stop.
     pub fn give_up(&mut self) {
         self.leading = None;
         self.until = Duration::ZERO;
@@ -146,29 +152,29 @@ impl Contacts {
         now < self.until
     }
 
-    /// When the lease ends if nobody is heard any more.
+    /// Returns when the lease expires unless it is renewed.
     pub fn until(&self) -> Duration {
         self.until
     }
 
-    /// How long this node has been leading; None: it does not.
+    /// Returns how long this node has been the leader, or `None` if it is not.
     pub fn leading_for(&self, now: Duration) -> Option<Duration> {
         self.leading.as_ref().map(|leading| now.saturating_sub(leading.since))
     }
 
-    /// How long nothing was heard of a node; None: this one does not lead and cannot tell.
+    /// Returns how long a node has been silent, or `None` if this node is not the leader and cannot tell.
     pub fn silent_for(&self, node: NodeId, now: Duration) -> Option<Duration> {
         let leading = self.leading.as_ref()?;
         if node == self.own {
             return Some(Duration::ZERO);
         }
         let heard = leading.heard.get(&node).map(|heard| heard.answered);
-        // The leader before this one was heard while it led.
+        // The previous leader was last heard from while it led.
         let led = self.led_by.filter(|(leader, _)| *leader == node).map(|(_, at)| at);
         Some(now.saturating_sub(heard.or(led).unwrap_or(leading.since)))
     }
 
-    /// The lease that the answers of a quorum are worth.
+    /// Returns the end of the lease that the quorum's replies support.
     fn quorum_until(&self, leading: &Leading, now: Duration) -> Duration {
         let asked = |node: &NodeId| {
             if *node == self.own { Some(now) } else { leading.heard.get(node).map(|heard| heard.asked) }
@@ -267,8 +273,8 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever is delayed, lost or overtaken, and whatever the clocks say: a follower with a lease was
-        /// heard by the leader within the lease's length, and the leader has one itself.
+        /// Despite any delay, loss, reordering or clock offset, a follower has a lease only if the leader has
+        /// one too and has heard from it within the length of a lease.
         #[test]
         fn nobody_has_a_lease_whom_the_leader_has_not_heard_for_its_length(
             skew in 0..10_000_u64,

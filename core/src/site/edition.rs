@@ -1,23 +1,24 @@
-//! Which configuration holds where people applied several: at all sites the one that was applied last.
+//! Versions of the configuration, which make all sites converge on the one that was applied last.
 //!
-//! A site agrees on a configuration by itself, as one that is cut off must be able to. So two sites may agree on
-//! different ones at the same time, or while they do not hear each other. Each configuration has an edition, and a
-//! site goes over to a greater one as soon as it hears of it.
+//! Each site agrees on its configuration alone, because a site that is cut off must still be able to change
+//! it. Two sites may therefore adopt different configurations at the same time, or during a partition. Each
+//! configuration has a version, and a site switches to a greater version as soon as it learns of it.
 
 use serde::{Deserialize, Serialize};
 
 use crate::time::Micros;
 
-/// When and where a configuration was applied. Of two, the greater one holds.
+/// When and where a configuration was applied. Of two versions, the greater one wins.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Edition {
-    /// By the clock of a node there; later than that of the edition before, whatever the clock said.
+    /// The time by the clock of a node at that site. It is always later than the previous version's, whatever
+    /// the clock says.
     pub applied: Micros,
     pub site: String,
 }
 
 impl Edition {
-    /// That of a configuration which is applied at `site` now, where `present` held until then.
+    /// Returns the version for a configuration that is applied at `site` now, and replaces `present`.
     pub fn after(present: Option<&Configured>, now: Micros, site: &str) -> Edition {
         let present = present.and_then(|present| present.edition.as_ref());
         let earliest = present.map_or(Micros::ZERO, |present| present.applied.plus(1));
@@ -25,7 +26,7 @@ impl Edition {
     }
 }
 
-/// A configuration that one site tells another.
+/// A configuration that one site sends to another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Published {
     pub text: String,
@@ -35,31 +36,34 @@ pub struct Published {
 /// The configuration that a site's nodes run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Configured {
-    /// As a file has it.
+    /// The text of the configuration file.
     pub text: String,
     /// Rises with every change, from 1.
     pub revision: u64,
-    /// Digest of the file that was taken last: see [`takes_file`].
+    /// The digest of the last file that a node adopted. See [`takes_file`].
     pub file: u64,
-    /// When it was applied, or what it replaced; None: nothing was applied yet, and it is a node's file.
+    /// The version of this configuration, or of the one that it replaced. It is `None` if nothing was applied
+    /// yet and the text is a node's file.
     #[serde(default)]
     pub edition: Option<Edition>,
 }
 
 impl Configured {
-    /// Whether a site that runs this stays with it when it hears of the other one. What a node took from its file
-    /// alone has the edition of what was there before: it is not told, and stays until something is applied.
+    /// Returns whether a site keeps this configuration when it learns of `other`. A configuration that a node
+    /// adopted from its own file keeps the previous version, so it is not sent to other sites and stays until
+    /// another is applied.
     pub fn overrules(&self, other: &Published) -> bool {
         self.text != other.text && self.edition.as_ref() >= Some(&other.edition)
     }
 
-    /// Whether the other one says the same and was applied earlier. Then the site has nothing to go over to: with the
-    /// earlier edition its next one could be that of another text.
+    /// Returns whether `other` has the same text and an earlier version. The site must not adopt that
+    /// version, because its next version could then equal that of a different text.
     pub fn renews(&self, other: &Published) -> bool {
         self.text == other.text && self.edition.as_ref() > Some(&other.edition)
     }
 
-    /// What a site that runs another edition is to go over to; None: it has this one, or a greater one.
+    /// Returns the configuration for a site that runs the version `known`, or `None` if that version is not
+    /// older.
     pub fn news_for(&self, known: Option<&Edition>) -> Option<Published> {
         let edition = self.edition.clone().filter(|own| Some(own) > known)?;
         Some(Published { text: self.text.clone(), edition })
@@ -91,8 +95,8 @@ mod tests {
     }
 
     proptest! {
-        /// People apply whatever they like wherever they like, by clocks that differ; some of what sites tell each
-        /// other is lost. Once all have asked each other, all run what was applied last of what anybody knew of.
+        /// Operators apply configurations at any site, clocks differ, and some messages between sites are
+        /// lost. Once all sites have asked each other, all run the configuration with the greatest version.
         #[test]
         fn all_sites_end_with_one_configuration(
             events in prop::collection::vec((0..3_usize, 0..5_u8, 0..50_u64, any::<[bool; 3]>()), 1..12),
@@ -116,7 +120,7 @@ mod tests {
         }
     }
 
-    /// Else the site's next one could have the edition that another text had there.
+    /// Otherwise the site's next configuration could get a version that another text already had.
     #[test]
     fn an_edition_never_goes_back() {
         let [earlier, later] = [3, 5].map(|applied| Edition { applied: Micros(applied), site: "sh".into() });
@@ -127,7 +131,8 @@ mod tests {
         assert_eq!(site.config.and_then(|config| config.edition), Some(later));
     }
 
-    /// Who changes the only file and restarts the only node means it, and means that site.
+    /// An operator who edits the only file and restarts the only node intends that change, but only for that
+    /// site.
     #[test]
     fn a_file_that_a_site_took_alone_is_neither_told_nor_undone_until_something_is_applied() {
         let first = Published { text: "a".into(), edition: Edition::after(None, Micros(5), "sh") };

@@ -1,4 +1,5 @@
-//! What a site agrees on of a feed that goes into a sink.
+//! The part of a site's shared state that describes a feed with a sink: its progress, whether it is paused,
+//! and which messages are skipped.
 
 use std::collections::BTreeSet;
 
@@ -7,11 +8,12 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeedState {
     pub is_paused: bool,
-    /// How often an operator has moved it.
+    /// How many times an operator has moved the feed's position.
     pub moves: u64,
-    /// How far it is, as JSON; None: it has not begun.
+    /// The feed's progress as JSON, or `None` if it has not started.
     pub progress: Option<String>,
-    /// The sink has committed that with its messages, and must have some progress from now on.
+    /// The sink has committed the progress together with its messages, so it must have some progress from now
+    /// on.
     pub is_committed: bool,
     /// Ids of the messages that an operator has skipped since it was moved.
     pub skipped: BTreeSet<String>,
@@ -21,7 +23,8 @@ pub struct FeedState {
 pub enum FeedChange {
     Pause(bool),
     Skip(String),
-    /// Counts only from the node that serves the instance in this epoch, and unless the feed was moved meanwhile.
+    /// Stores new progress. It is ignored if the instance's assignment has another epoch, or if the feed was
+    /// moved in the meantime.
     Reach {
         instance: String,
         epoch: u64,
@@ -29,7 +32,7 @@ pub enum FeedChange {
         progress: String,
         is_committed: bool,
     },
-    /// Counts only if the feed was moved so often before.
+    /// Moves the position. It is ignored unless the feed was moved exactly `over` times before.
     Move {
         over: u64,
         progress: String,
@@ -37,7 +40,7 @@ pub enum FeedChange {
 }
 
 impl FeedState {
-    /// `epoch_of` gives that of an instance's assignment.
+    /// Applies a change. `epoch_of` returns the epoch of an instance's assignment.
     #[must_use]
     pub(super) fn changed(mut self, change: FeedChange, epoch_of: impl Fn(&str) -> u64) -> FeedState {
         match change {

@@ -1,9 +1,9 @@
-//! How a node without a past comes into its site's group: it founds one with others that are new too,
-//! or asks to join the one that is there.
+//! Decides how a node without stored Raft state enters its site's group. It either bootstraps a new group
+//! with other new nodes, or asks to join the existing one.
 //!
-//! Two groups at one site would both assign its instances. So all nodes that the configuration names must
-//! have said that they are new before a group is founded; or, after some patience, a majority of them: a
-//! node that is only being restarted, and holds the site's past, has spoken by then.
+//! Two groups at one site would both assign its instances. A group is therefore bootstrapped only when all
+//! configured nodes have reported that they are new. After a waiting period a majority is enough, because a
+//! node that has the site's state and is only restarting has replied by then.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,34 +11,36 @@ use serde::{Deserialize, Serialize};
 
 use super::member::{GroupId, Member, NodeId};
 
-/// What a node says of itself.
+/// The state that a node reports about itself during bootstrap.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FoundingState {
-    /// It has no past; its configuration names these nodes of the site.
+    /// It has no stored state, and its configuration lists these nodes of the site.
     New { listed: Vec<Member> },
-    /// It has founded a group with these members, which never had a leader.
+    /// It has bootstrapped a group with these members, which has not had a leader yet.
     Founding { members: Vec<Member> },
-    /// It is in a group that has, or had, a leader; no voters: it has just entered, and knows no more.
+    /// It is in a group that has or had a leader. `voters` is empty if the node has just joined and does not
+    /// know them yet.
     Settled { group: GroupId, voters: Vec<NodeId> },
 }
 
 /// What a new node does next.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FoundingStep {
-    /// Found the group of these members. All that found it do so with the same list.
+    /// Bootstrap a group with these members. All nodes that bootstrap it use the same list.
     Found(Vec<Member>),
-    /// Ask the group's leader to take it in.
+    /// Ask the group's leader to add this node.
     Join,
-    /// Go on as the voter that it is for the others.
+    /// Resume as a voter, which the other nodes already consider it to be.
     Return(GroupId),
-    /// Ask again later; why, for the log.
+    /// Ask again later. The text is the reason, for the log.
     Wait(String),
 }
 
-/// Decides from what the others said; those that did not answer are not in `answers`. `listed` are the
-/// nodes that the configuration names, the own one among them; without it, a node that has come to join others, and
-/// founds nothing: those of them that it heard of. `new_beside` are those that were without a
-/// past themselves at some time since this process began; `patient`: it has asked for long enough.
+/// Decides the next step from the other nodes' `answers`, which omit nodes that did not reply.
+///
+/// `listed` has the configured nodes of the site. If it does not include `own`, the node only joins and never
+/// bootstraps, and `listed` has the nodes that it has heard of. `new_beside` has the nodes that were new at
+/// some time since this process started. `patient` means that the waiting period is over.
 pub fn next_step(
     own: NodeId,
     listed: &[Member],
@@ -53,10 +55,11 @@ pub fn next_step(
                 entering = true;
                 continue;
             }
-            // Of two voters each holds all that was ever agreed, and without this one nobody could let
-            // it in.
+            // With two voters, each has everything that was ever committed, and the other has no majority to
+            // add this node.
             let one_of_two = voters.len() == 2;
-            // The others founded the group while this process ran: it has no past in it that could be lost.
+            // The others bootstrapped the group while this process was running, so it cannot have lost any
+            // state.
             let founded_beside = voters.iter().all(|voter| *voter == own || new_beside.contains(voter));
             let returns = voters.contains(&own) && (one_of_two || founded_beside);
             return if returns { FoundingStep::Return(*group) } else { FoundingStep::Join };
@@ -101,8 +104,10 @@ pub fn next_step(
     FoundingStep::Wait(format!("no response from {}; start all nodes of the site", missing.join(", ")))
 }
 
-/// Why the group cannot let this node in however long it asks, and what to do; None: it may yet. What only the lost nodes had agreed
-/// on is undone by that, a pause perhaps, so it is an operator's step. Founding anew would lose the positions of feeds too.
+/// Explains why the group can never add this node, and what to do. Returns `None` if it still may.
+///
+/// The remedy undoes whatever only the lost nodes had committed, such as a pause, so it is left to an
+/// operator. Bootstrapping again would also lose the positions of feeds.
 pub fn lost_majority(
     own: NodeId,
     listed: &[Member],
@@ -147,7 +152,7 @@ mod tests {
         names.iter().map(|name| member(name)).collect()
     }
 
-    /// What `a` does where a, b and c are named and the others say this.
+    /// Returns the step of node `a`, when a, b and c are configured and the others give these replies.
     fn step_of_a(answers: &[(&str, FoundingState)], patient: bool) -> FoundingStep {
         let answers = answers.iter().map(|(name, standing)| (NodeId::of(name), standing.clone())).collect();
         next_step(NodeId::of("a"), &members(&["a", "b", "c"]), &answers, &BTreeSet::new(), patient)
@@ -200,7 +205,7 @@ mod tests {
         assert_eq!(step_of_a(&[("b", settled(&["a", "b", "c"]))], true), FoundingStep::Join);
         assert_eq!(step_of_a(&[("b", settled(&["a", "b"]))], false), FoundingStep::Return(GroupId(7)));
         assert_eq!(step_of_a(&[("b", settled(&[])), ("c", settled(&["c"]))], false), FoundingStep::Join);
-        // It may be founding the group that a is a voter of.
+        // It may be bootstrapping the group in which a is a voter.
         assert!(matches!(step_of_a(&[("b", settled(&[])), ("c", new())], true), FoundingStep::Wait(_)));
     }
 
@@ -229,7 +234,8 @@ mod tests {
         let of_five = advice(&five, &[("b", new()), ("c", new()), ("d", settled(&five))]);
         assert!(of_five.is_some_and(|advice| advice.contains("directory of d into")));
 
-        // One that is down may come back with its past, and one that lags knows of voters that are none any more.
+        // A node that is down may return with its state, and one that lags may list voters that have been
+        // removed.
         assert_eq!(advice(&three, &[("c", settled(&three))]), None);
         assert_eq!(advice(&five, &[("b", new()), ("c", settled(&five))]), None);
         assert_eq!(advice(&five, &[("b", new()), ("c", settled(&three)), ("d", settled(&five))]), None);

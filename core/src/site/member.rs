@@ -1,11 +1,12 @@
-//! The nodes of a site as they know each other.
+//! The identities of a site's Raft group and of its member nodes.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// A node's identity in votes and logs: XXH3 of its name, the same on every node without agreement.
+/// A node's id in Raft votes and logs. It is the XXH3 hash of its name, so all nodes compute the same id
+/// without coordination.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct NodeId(pub u64);
@@ -27,9 +28,9 @@ impl fmt::Display for NodeId {
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Member {
     pub name: String,
-    /// Where other nodes reach it: host and port.
+    /// The host and port at which other nodes reach it.
     pub peer: String,
-    /// Failure domain; empty: of its own.
+    /// The failure domain. If it is empty, the node is in a domain of its own.
     pub zone: String,
 }
 
@@ -39,20 +40,21 @@ impl Member {
     }
 }
 
-/// Which group of nodes: XXH3 of the members that founded it. Nodes of different groups do not listen
-/// to each other, or the logs of two sites that grew apart would overwrite each other.
+/// Identifies a group by the XXH3 hash of the members that bootstrapped it. Nodes ignore other groups,
+/// because the logs of two diverged groups would overwrite each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct GroupId(pub u64);
 
-/// Tells a group from an earlier one that nodes of the same names founded. A majority that lost its disks
-/// founds a second one, and the rest must not mix its log with that. Drawn by the group's first leader.
+/// Distinguishes a group from an earlier one that nodes with the same names bootstrapped. A majority that
+/// lost its disks bootstraps a second group, and the other nodes must not mix their log with it. The group's
+/// first leader draws it at random.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Founding(pub u64);
 
 impl GroupId {
-    /// The group that these members found, in whatever order they are named.
+    /// Returns the id of the group that these members bootstrap. Their order does not matter.
     pub fn founded_by(members: &[Member]) -> GroupId {
         let mut names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
         names.sort_unstable();

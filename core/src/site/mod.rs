@@ -1,12 +1,21 @@
-//! What the nodes of a site agree on, and what their leader proposes: who serves which instance.
+//! The shared state that the nodes of a site agree on through Raft, and the decisions about which node serves
+//! which instance.
 //!
-//! The node that serves an instance captures it and applies everything that comes into it; the other
-//! nodes hold copies and can take over. [`state`] is what was agreed, the same on every node;
-//! [`plan`](mod@plan) says what to change of it, given the facts; [`claim`] when a node declines;
-//! [`founding`] how nodes come together, [`removal`](mod@removal) when they part, [`contact`] how long each may act
-//! on what was agreed, [`edition`] which configuration holds at all sites, [`rollout`] how long it is waited for, and
-//! [`audit`] who had what changed. Nothing that must not be lost hangs on any of it: the marks in the instances fence
-//! off whoever was replaced and does not know it yet.
+//! The serving node captures an instance and applies all changes to it. The other nodes hold copies of its
+//! history and can take over. Correctness does not depend on any of this, because the marks in the instances
+//! fence off a node that has been replaced and does not know it yet.
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | [`state`] | The shared state, and the commands that change it. |
+//! | [`plan`](mod@plan) | Decides which assignments the leader changes. |
+//! | [`claim`] | Decides when a node without history declines an assignment. |
+//! | `reach`, `health` | Measure how well a node could serve an instance. |
+//! | [`bootstrap`], [`removal`](mod@removal) | Decide how nodes enter and leave the group. |
+//! | [`lease`] | Limits how long a node may act on the shared state. |
+//! | [`config_version`] | Decides which configuration wins across sites. |
+//! | [`rollout`] | Decides how long to wait for nodes to run a new configuration. |
+//! | [`audit`] | Records who changed what. |
 
 pub mod audit;
 pub mod claim;

@@ -1,4 +1,5 @@
-//! What the leader changes of the assignments, given who lives and who holds what.
+//! Decides how a site's leader assigns instances to nodes, given which nodes are alive and which copies of
+//! history they hold. This covers takeover, draining and load balancing.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,8 +9,8 @@ use super::reach::Reach;
 use super::state::{SiteCommand, SiteState};
 use crate::scn::Scn;
 
-/// An instance may move, for balance alone, to a copy that is at most so many bytes of binlog behind:
-/// under load no copy is ever level, and so much is caught up within a moment.
+/// For balance alone, an instance may move to a node whose copy is at most this many bytes of binlog behind.
+/// Under load no copy is ever fully current, and this much is caught up in a moment.
 pub const NEAR_BYTES: u64 = 4 << 20;
 
 /// What the leader knows of its site.
@@ -17,28 +18,28 @@ pub const NEAR_BYTES: u64 = 4 << 20;
 pub struct Facts {
     /// All members of the site's group by name, dead ones too.
     pub nodes: BTreeMap<String, NodeFacts>,
-    /// Full names of the instances to serve, each with how much work it is beside the others.
+    /// The full names of the instances to serve, each with its relative weight.
     pub instances: BTreeMap<String, NonZeroU32>,
 }
 
 /// What the leader knows of one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeFacts {
-    /// Failure domain; empty: of its own.
+    /// The failure domain. If it is empty, the node is in a domain of its own.
     pub zone: String,
     pub alive: bool,
     /// The newest transaction that it holds of each instance.
     pub copies: BTreeMap<String, Scn>,
-    /// How well it could serve instances, or does, where it looked.
+    /// How well the node can serve each instance, if it has reported that.
     pub reach: BTreeMap<String, Reach>,
-    /// The instances that it serves at this moment, by its own account.
+    /// The instances that the node reports to be serving now.
     pub serving: BTreeSet<String>,
 }
 
 impl NodeFacts {
     /// Whether it could serve the instance better than the node that serves it, with as good a copy.
     fn reaches_more(&self, present: &NodeFacts, instance: &str) -> bool {
-        // What it said before it took over was measured by what one that could serve must prove.
+        // A report from before the node took over used the stricter test for nodes that do not serve.
         let has_begun = present.serving.contains(instance);
         let more = match (self.reach.get(instance), present.reach.get(instance)) {
             (Some(own), Some(present)) => has_begun && own > present,
@@ -53,15 +54,19 @@ impl NodeFacts {
     }
 }
 
-/// The changes that the facts ask for; none if all is well, and none again once they are applied.
+/// Returns the assignments to change. The result is empty if nothing is wrong, and once the changes have been
+/// applied.
 ///
-/// An instance whose node is dead or draining gets another at once: a living one that holds a copy, the
-/// newest first; among equals one of the zone, then the node, with the least to do. A draining node keeps what no
-/// other holds a copy of, until one does or it is gone. One whose node was removed or set aside gets another once that has a near
-/// copy. One whose node cannot get at its database, at what comes next in its binlog or at another site gets one that
-/// says that it can. All others stay, but for
-/// balance: one at a time, to a copy that is near, and only while every node lives and
-/// serves what it should, since a node that comes back soon would cost two moves.
+/// - If an instance's node is dead or draining, the instance moves at once to the live node with the newest
+///   copy. Ties go to the zone, and then the node, with the least load.
+/// - A draining node keeps an instance of which it has the only copy, until another node has one or it is
+///   gone.
+/// - If the node was removed or set aside, the instance moves once another node's copy is nearly current.
+/// - If the node cannot reach the database, the next part of its binlog or another site, the instance moves
+///   to a node that reports that it can.
+/// - Other instances move only for balance, one at a time and to a nearly current copy. That happens only
+///   while all nodes are alive and serve their instances, because a node that returns soon would cost two
+///   moves.
 pub fn plan(facts: &Facts, state: &SiteState) -> Vec<SiteCommand> {
     let mut load = Load::new(facts, state);
     let mut commands = Vec::new();
@@ -77,8 +82,9 @@ pub fn plan(facts: &Facts, state: &SiteState) -> Vec<SiteCommand> {
     commands
 }
 
-/// The best of the chosen nodes that have a copy. Also one that says that it cannot serve: all say so for some seconds behind a
-/// start or a pause, and while the database is down.
+/// Returns the best of the chosen nodes that have a copy. That may be a node that reports that it cannot
+/// serve, because all nodes report this for a few seconds after a start or a pause, and while the database is
+/// down.
 pub(super) fn best_copy(
     instance: &str,
     is_chosen: impl Fn(&str) -> bool,
@@ -94,14 +100,15 @@ pub(super) fn assign(instance: &str, node: &str, state: &SiteState) -> SiteComma
     SiteCommand::Assign { instance: instance.into(), node: node.into(), over: state.epoch_of(instance) }
 }
 
-/// The work that nodes and zones have, in weights of instances.
+/// The load of nodes and zones, as the sum of their instances' weights.
 struct Load<'a> {
     facts: &'a Facts,
     nodes: BTreeMap<&'a str, u64>,
 }
 
 impl<'a> Load<'a> {
-    /// What the assigned instances make; those to be replaced do not count for the node that loses them.
+    /// Computes the load of the current assignments, without the instances that are about to leave their
+    /// nodes.
     fn new(facts: &'a Facts, state: &'a SiteState) -> Load<'a> {
         let mut load = Load { facts, nodes: BTreeMap::new() };
         for (instance, weight) in &facts.instances {
@@ -134,7 +141,7 @@ impl<'a> Load<'a> {
     }
 }
 
-/// The node that is to serve the instance in place of the present one; None: it stays, or nobody lives.
+/// Returns the node that should take over the instance, or `None` if the instance stays or no node is alive.
 fn replacement<'a>(
     instance: &str,
     present: Option<&str>,
@@ -152,15 +159,15 @@ fn replacement<'a>(
             .max_by_key(|(name, node)| (node.reach.get(instance), node.copies.get(instance), Reverse(*name)));
         return best.map(|(name, _)| name.as_str());
     }
-    // Where all that live are draining, or all that hold a copy, one of them still serves.
+    // If all live nodes, or all that hold a copy, are draining, one of them must still serve.
     let holds = |node: &NodeFacts| node.copies.contains_key(instance);
     let is_held = living().any(|(_, node)| holds(node));
     let somebody_stays = living().any(|(name, node)| !leaves(name) && (holds(node) || !is_held));
     if present_lives && !somebody_stays {
         return None;
     }
-    // A node that was removed or set aside and runs on has time: it serves until another one can go on where it is. While it opens
-    // what it keeps it says nothing of that.
+    // A running node that was removed or set aside keeps serving until another can continue from its
+    // position. It reports no position while it is still opening its files.
     let has_time = |name: &&str| present_lives && state.has_time(name);
     let unhurried = present.filter(has_time).and_then(|name| facts.nodes.get(name));
     if unhurried.is_some_and(|present| !present.serving.contains(instance)) {
@@ -184,7 +191,7 @@ fn replacement<'a>(
         .map(|(name, _)| name.as_str())
 }
 
-/// Every node lives and stays, and every instance is served by the node that it is assigned to.
+/// Returns whether every node is alive and not leaving, and every instance is served by its assigned node.
 fn all_is_well(facts: &Facts, state: &SiteState) -> bool {
     let served = |instance: &String| {
         let node = state.instances.get(instance).and_then(|assignment| facts.nodes.get(&assignment.node));
@@ -194,15 +201,16 @@ fn all_is_well(facts: &Facts, state: &SiteState) -> bool {
         && facts.instances.keys().all(served)
 }
 
-/// The one move that evens out the most; None: no move makes it more even.
+/// Returns the move that improves the balance most, or `None` if no move improves it.
 fn balancing_move(facts: &Facts, state: &SiteState, load: &Load<'_>) -> Option<SiteCommand> {
     let moves = facts.instances.iter().flat_map(|(instance, weight)| {
         let from = state.instances.get(instance).map_or("", |assignment| assignment.node.as_str());
         let held = |node: &str| facts.nodes.get(node).and_then(|node| node.copies.get(instance));
-        // Who looked and does not serve had a reason to.
+        // Skip nodes that report their reach, because a node that does not serve reports it only if something
+        // is amiss.
         let sound = facts.nodes.iter().filter(|(_, node)| !node.reach.contains_key(instance));
         sound.filter_map(move |(to, _)| {
-            // What the difference shrinks by; equal nodes would only change places.
+            // The move must shrink the difference in load. Otherwise the nodes would only swap places.
             let difference = load.of_node(from).checked_sub(load.of_node(to))?;
             let gain = difference.checked_sub(u64::from(weight.get())).filter(|gain| *gain > 0)?;
             is_near(held(to), held(from)).then_some((Reverse(gain), load.of_zone(to), to, instance))
@@ -211,7 +219,7 @@ fn balancing_move(facts: &Facts, state: &SiteState, load: &Load<'_>) -> Option<S
     moves.min().map(|(_, _, to, instance)| assign(instance, to, state))
 }
 
-/// Whether a copy is as good as the present node's, or nearly.
+/// Returns whether a copy is as current as the serving node's, or nearly so.
 fn is_near(copy: Option<&Scn>, present: Option<&Scn>) -> bool {
     let (Some(copy), Some(present)) = (copy, present) else { return present.is_none() };
     let same_file = (copy.epoch, copy.log_index) == (present.epoch, present.log_index);

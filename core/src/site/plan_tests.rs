@@ -1,4 +1,4 @@
-//! Plans: single situations, and whatever a site may look like.
+//! Tests the assignment of instances to nodes, in specific situations and in randomly generated sites.
 
 use std::num::NonZeroU32;
 
@@ -39,7 +39,7 @@ fn carry_out(commands: Vec<SiteCommand>, facts: &mut Facts, state: &mut SiteStat
     }
 }
 
-/// A site that has come to rest.
+/// Returns a site whose assignments are stable.
 fn settled(mut facts: Facts) -> (Facts, SiteState) {
     let mut state = SiteState::default();
     settle(&mut facts, &mut state);
@@ -143,7 +143,7 @@ fn a_node_that_lacks_history_gives_way_to_the_one_with_the_newest_copy() {
     let before = state.clone();
     assert_eq!(settle(&mut facts, &mut state), 1);
     assert_eq!(node_of(&state, "sh.main"), "c");
-    // Who has come no further would lack the same.
+    // A node whose copy is no newer would lack the same history.
     for node in facts.nodes.values_mut() {
         node.copies.insert("sh.main".into(), scn(50));
     }
@@ -227,7 +227,7 @@ fn a_node_that_comes_back_gets_its_share_one_instance_at_a_time_and_only_once_it
     assert_eq!((state.served_by("a").count(), state.served_by("b").count()), (2, 2));
 }
 
-/// The serving node is cut off from the database, later from another site.
+/// The serving node is cut off from the database, and later from another site.
 #[test]
 fn a_node_that_cannot_get_at_what_it_needs_gives_way_to_one_that_says_it_can_and_to_no_other() {
     let (mut facts, mut state) = settled(facts(&[("a", ""), ("b", ""), ("c", "")], &["sh.main"]));
@@ -244,8 +244,8 @@ fn a_node_that_cannot_get_at_what_it_needs_gives_way_to_one_that_says_it_can_and
     assert_eq!(say(&mut facts, "a", Reach::database_and(1)), (1, "a".to_owned()));
 }
 
-/// Node b took over a moment ago, before it had heard the other site for long enough to claim it. Node a is back, and
-/// still says what it did while it served.
+/// Node b has just taken over, before it had heard the other site for long enough to report it. Node a is
+/// back, and still announces what it did while it served.
 #[test]
 fn what_a_node_said_before_it_took_over_does_not_count() {
     let (mut facts, mut state) = settled(facts(&[("b", ""), ("a", "")], &["sh.main"]));
@@ -369,8 +369,8 @@ proptest! {
         }
     }
 
-    /// Where all nodes live and hold level copies, no two differ by more than one instance of equal weight,
-    /// and a settled site is not touched again.
+    /// If all nodes are alive and hold equal copies, their loads differ by at most one instance of equal
+    /// weight, and a stable site is not changed again.
     #[test]
     fn a_sound_site_becomes_even_and_rests(mut facts in any_facts(), events in any_events()) {
         let mut state = SiteState::default();

@@ -1,20 +1,20 @@
-//! Whether what a node depends on is there for it, by when it answered.
+//! Decides from the times of its replies whether a database or another site is reachable from this node.
 //!
-//! The node that serves an instance and one that could are held to different measures: who serves is taken for cut
-//! off only after a silence that no busy machine explains, and who wants to take its place must have been answered
-//! without a pause for longer than that. So what is down or slow for all moves nothing, and what comes back has come
-//! back for the serving node too before anybody else may claim that it does better.
+//! The serving node and the other nodes use different thresholds. The serving node counts as cut off only
+//! after a silence that a busy machine cannot explain. A node that wants to take over must have had steady
+//! replies for longer than that. A dependency that is down or slow for all nodes therefore causes no
+//! takeover, and after an outage the serving node sees it again before any other node may claim to do better.
 
 use std::time::Duration;
 
-/// What silence means. All times are the node's own, from any one moment on, by a clock that only goes forward.
+/// The thresholds for one kind of dependency. All times are measured on the node's own monotonic clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rhythm {
-    /// Who serves has lost what is silent for so long.
+    /// The serving node has lost a dependency that is silent for this long.
     pub lost_after: Duration,
-    /// Answers further apart than this are not steady. At most `lost_after`.
+    /// Replies that are further apart than this are not steady. It must not exceed `lost_after`.
     pub pause_max: Duration,
-    /// Who does not serve has what answered steadily for so long.
+    /// Any other node needs steady replies for this long.
     pub steady_for: Duration,
 }
 
@@ -23,7 +23,8 @@ impl Rhythm {
     pub const DATABASE: Rhythm = Rhythm {
         lost_after: Duration::from_millis(1600),
         pause_max: Duration::from_millis(900),
-        // Who serves may have begun a try just before the database came back, and must end that first.
+        // The serving node may have started an attempt just before the database returned, and must finish
+        // that first.
         steady_for: Duration::from_millis(3000),
     };
     /// Another site, each node of which is asked once a second.
@@ -34,23 +35,24 @@ impl Rhythm {
     };
 }
 
-/// When something answered.
+/// Tracks the replies of one dependency.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pulse {
     rhythm: Rhythm,
-    /// The last answer, or when the node began to ask.
+    /// The time of the last reply, or when the node began to ask.
     last: Duration,
-    /// Since when answers come steadily; None: there was none.
+    /// Since when replies have been steady, or `None` if there has been no reply.
     steady_since: Option<Duration>,
 }
 
 impl Pulse {
-    /// The node begins to ask. What it serves already counts as there until it had time to answer.
+    /// Starts tracking. For a serving node, the dependency counts as reachable until it has had time to
+    /// reply.
     pub fn new(rhythm: Rhythm, now: Duration) -> Pulse {
         Pulse { rhythm, last: now, steady_since: None }
     }
 
-    /// It answered at `at`; may be said again.
+    /// Records a reply at `at`. The same reply may be recorded again.
     pub fn answered(&mut self, at: Duration) {
         if at <= self.last && self.steady_since.is_some() {
             return;
@@ -62,7 +64,7 @@ impl Pulse {
         self.last = at;
     }
 
-    /// Whether it is there for this node, which `serves` or could.
+    /// Returns whether the dependency counts as reachable. `serves` selects the serving node's thresholds.
     pub fn counts(&self, serves: bool, now: Duration) -> bool {
         let silent_for = now.saturating_sub(self.last);
         if serves {
@@ -110,8 +112,8 @@ mod tests {
         assert!(!pulse.counts(false, ms(8_200)), "there is one now");
     }
 
-    /// Whatever one database does to all, at no moment does one node have it that could serve while the one that
-    /// serves has lost it. Their answers come as much as half a second apart.
+    /// If a database behaves the same for all nodes, it never counts as reachable for another node while it
+    /// is lost for the serving one. Their replies arrive up to half a second apart.
     #[test]
     fn a_database_that_is_down_or_slow_for_all_is_better_for_nobody() {
         for outage_ms in (0..8_000).step_by(50) {

@@ -1,46 +1,48 @@
-//! What a node can get at of all that serving an instance takes.
+//! Scores how well a node could serve an instance, by whether it can use its disk and reach the database and
+//! the other sites. The leader moves an instance to a node with a higher score.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// How well a node could serve an instance, or does: the greater, the better. Only told where it was looked at:
-/// by the node that serves, and by others while that one lacks something.
+/// How well a node can serve an instance. Greater is better. The serving node always reports it, and other
+/// nodes only if they cannot serve or their score differs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Reach(u32);
 
 impl Reach {
-    /// It cannot serve at all: its own disk fails, or it does not get to the database.
+    /// The node cannot serve at all, because its disk is failing or it cannot reach the database.
     pub const NOTHING: Reach = Reach(0);
-    /// The database, but that has purged what comes next in its binlog here: only a node that had come further
-    /// can go on.
+    /// The node reaches the database, but the binlog that it needs next has been purged. Only a node that had
+    /// read further can continue.
     pub const LACKS_HISTORY: Reach = Reach(1);
 
-    /// The database, and so many of the sites that changes come from.
+    /// The node reaches the database, and this many of the sites that send changes to it.
     pub fn database_and(sites: usize) -> Reach {
         Reach(u32::try_from(sites).unwrap_or(u32::MAX).saturating_add(2))
     }
 }
 
-/// What a node sees of an instance when it looks how well it could serve it.
+/// The observations from which a node computes its score for an instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sight {
     pub serves: bool,
-    /// Its own disk fails.
+    /// The node's own disk is failing.
     pub fails_here: bool,
-    /// Its capture could not go on, as the binlog has purged what comes next.
+    /// Capture cannot continue, because the binlog that it needs next has been purged.
     pub lacks_history: bool,
-    /// It gets to the database. This and `heard` as [`Pulse::counts`](super::pulse::Pulse::counts) says it of a node
-    /// that serves, or does not.
+    /// The node reaches the database. [`Pulse::counts`](super::pulse::Pulse::counts) decides this and
+    /// `heard`.
     pub database: bool,
-    /// How many of the other sites that changes come from it hears.
+    /// How many of the sites that send changes to the instance the node reaches.
     pub heard: usize,
-    /// What the node that serves the instance says.
+    /// The score that the serving node reports.
     pub served_with: Option<Reach>,
 }
 
 impl Sight {
-    /// What the node says of its reach; None: nothing. The one that serves always says how well it does. Another says
-    /// that it could not serve, so that nobody has it do so, and else only speaks if it would do better or worse.
+    /// Returns the score to announce, if any. The serving node always announces one. Another node announces
+    /// that it cannot serve, so that it is not chosen, and otherwise only a score that differs from the
+    /// serving node's.
     pub fn judge(&self) -> Option<Reach> {
         if self.serves && self.lacks_history && !self.fails_here {
             return Some(Reach::LACKS_HISTORY);
@@ -104,8 +106,8 @@ mod tests {
         assert_eq!(Sight { fails_here: true, ..gap }.judge(), Some(Reach::NOTHING));
     }
 
-    /// Work that is spread for balance goes to nodes that say nothing. One that was restarted while a site was cut off
-    /// from all is as good as the others.
+    /// Load balancing moves work to nodes that announce no score. A node that was restarted while a site was
+    /// cut off from all nodes is as good as the others.
     #[test]
     fn a_node_that_hears_less_than_the_serving_one_says_so_and_one_that_hears_as_little_does_not() {
         assert_eq!(Sight { heard: 0, ..follower() }.judge(), Some(Reach::database_and(0)));

@@ -1,4 +1,4 @@
-//! When nodes that were removed for good leave their site's group.
+//! Decides when the leader takes nodes that were removed from the configuration out of the site's Raft group.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,18 +8,20 @@ use super::state::SiteState;
 /// What the leader does about the members that were removed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Removal {
-    /// There are none.
+    /// No removed node is still a member.
     Done,
-    /// Take these out, all at once: step by step the group could meet a majority on the way that does not live.
+    /// Remove these nodes in one step. Removing them one by one could pass through a membership that has no
+    /// live majority.
     Now(BTreeSet<String>),
-    /// They stay members for now; why, and what to do, for a person.
+    /// They stay members for now. The text tells an operator why, and what to do.
     Later(String),
 }
 
-/// Decides from the facts; `voters` are the members that count for a majority, and whether each was heard just now:
-/// one that is only not taken for dead yet may be missed right after this.
+/// `voters` has the members that count for a majority, each with whether it was heard from just now. A node
+/// that merely has not been declared dead yet may fail right afterwards.
 ///
-/// Nobody leaves before another has its work, nor while the group that is left could not decide anything.
+/// No node leaves before another has taken over its work, or while the remaining group would have no live
+/// majority.
 pub fn removal(facts: &Facts, state: &SiteState, voters: &BTreeMap<String, bool>) -> Removal {
     let is_removed = |name: &&String| state.removed.contains(*name);
     let leaving: BTreeSet<String> = facts.nodes.keys().filter(is_removed).cloned().collect();
@@ -62,7 +64,7 @@ mod tests {
     use super::*;
     use crate::site::{Assignment, NodeFacts};
 
-    /// What becomes of the removed nodes of a site, of which some live, where `serves` has its instance.
+    /// Returns the decision for a site whose instance is assigned to the node `serves`.
     fn of(members: &[&str], alive: &[&str], removed: &[&str], serves: &str) -> Removal {
         let set = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<BTreeSet<String>>();
         let node = |name: &&str| ((*name).to_owned(), NodeFacts::default());
@@ -73,7 +75,7 @@ mod tests {
         let assigned = |instance: &str, node: &str| {
             (instance.to_owned(), Assignment { node: node.to_owned(), epoch: 1 })
         };
-        // Nobody asks any more who had an instance that is gone.
+        // The assignment of an instance that is no longer configured is ignored.
         let instances = [assigned("sh.main", serves), assigned("sh.gone", removed.first().unwrap_or(&""))];
         let state = SiteState { removed: set(removed), instances: instances.into(), ..SiteState::default() };
         let voters = members.iter().map(|name| ((*name).to_owned(), alive.contains(name))).collect();

@@ -1,30 +1,30 @@
-//! How long whoever applies a configuration waits for the nodes to run it.
+//! Decides how long the command that applies a configuration waits for the nodes to run it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How long the nodes may take to go over to a new configuration.
+/// How long the nodes may take to switch to a new configuration.
 const RUN_WITHIN: Duration = Duration::from_secs(30);
-/// What hinders a sound node passes within this: an election, its first lease, a report that is late.
+/// A healthy node is blocked for at most this long, by an election, its first lease or a late report.
 const PASSES_WITHIN: Duration = Duration::from_secs(6);
 
 /// A node that does not run the new configuration yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LateNode {
     pub id: String,
-    /// It is silent, or says why it does nothing; otherwise it is on its way.
+    /// The node is silent, or reports why it is blocked. Otherwise it is making progress.
     pub is_hindered: bool,
 }
 
 /// The wait for one configuration.
 #[derive(Debug, Default)]
 pub struct Rollout {
-    /// When each node was last seen on its way, since the wait began.
+    /// When each node was last seen making progress, measured from the start of the wait.
     on_its_way_at: BTreeMap<String, Duration>,
 }
 
 impl Rollout {
-    /// Takes in a look at the nodes that are late; whether one of them is still worth waiting for.
+    /// Takes the nodes that are still late, and returns whether any of them is worth waiting for.
     pub fn goes_on<'a>(&mut self, late: impl IntoIterator<Item = &'a LateNode>, waited: Duration) -> bool {
         let mut may_come = false;
         for node in late {
@@ -42,8 +42,8 @@ impl Rollout {
 mod tests {
     use super::*;
 
-    /// After how many seconds the wait ends. A node has a letter for each second: on its `w`ay, or `h`indered; behind its
-    /// last one it runs the configuration.
+    /// Returns after how many seconds the wait ends. Each node has a letter for each second: `w` for making
+    /// progress and `h` for blocked. After its last letter it runs the configuration.
     fn ends_after(nodes: &[&str]) -> u64 {
         let mut rollout = Rollout::default();
         let ends = |second: &u64| {
@@ -63,7 +63,8 @@ mod tests {
         assert_eq!(ends_after(&["w", "hhw", "ww"]), 3);
     }
 
-    /// So it is with a removed node that is named again: it asks every five seconds, and is without a lease at first.
+    /// This happens to a removed node that is configured again. It asks every five seconds, and has no lease
+    /// at first.
     #[test]
     fn a_node_that_is_hindered_for_a_moment_is_waited_for_however_late_that_is() {
         assert_eq!(ends_after(&["wwwwwwhw"]), 8);

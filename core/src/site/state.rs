@@ -1,4 +1,4 @@
-//! The agreed state of a site, and the commands that change it.
+//! The Raft state machine of a site: the state that its nodes share, and the commands that change it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -18,30 +18,31 @@ use crate::site::edition::Configured;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SiteState {
-    /// By the instance's full name (`site.instance`).
+    /// The assignments, by the instance's full name (`site.instance`).
     pub instances: BTreeMap<String, Assignment>,
-    /// Nodes that give away what they serve and are given nothing, while others live.
+    /// Nodes that hand over their instances and get no new ones, as long as other nodes are alive.
     pub draining: BTreeSet<String>,
     /// Directions that an operator stopped.
     pub paused: BTreeSet<DirectionName>,
-    /// The newest epoch that was given to any assignment; 0: none was.
+    /// The newest epoch of any assignment, or 0 if there has been none.
     pub epoch: u64,
-    /// What the site runs; None: nobody said it yet.
+    /// The configuration that the site runs, or `None` until one is stored.
     pub config: Option<Configured>,
-    /// Nodes of any site that a configuration had and a later one has not: they are gone for good, until one
-    /// names them again. Those of this site leave its group as soon as they can.
+    /// Nodes of any site that were removed from the configuration. They stay removed until a configuration
+    /// lists them again. Those of this site leave its group as soon as they can.
     #[serde(default)]
     pub removed: BTreeSet<String>,
-    /// None: the group has not had a leader for long.
+    /// This is `None` until the group's first leader has stored it.
     #[serde(default)]
     pub founding: Option<Founding>,
-    /// Nodes that an operator has serve nothing while others can, across their restarts.
+    /// Nodes that an operator has drained. They serve nothing while other nodes can, even after a restart.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub set_aside: BTreeSet<String>,
-    /// Who had what changed.
+    /// The audit log.
     #[serde(default, skip_serializing_if = "Audit::is_empty")]
     pub audit: Audit,
-    /// By name. One that leaves the configuration stays, and would go on where it was.
+    /// The feeds by name. A feed that is removed from the configuration keeps its entry, and resumes there if
+    /// it is added again.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub feeds: BTreeMap<String, FeedState>,
 }
@@ -51,19 +52,19 @@ pub fn file_digest(text: &str) -> u64 {
     xxh3_64(text.as_bytes())
 }
 
-/// Whether a node that starts runs its own file, and not what was agreed. So it is while nothing was; and a
-/// node that is alone at its site takes a file that was changed since it took one last, as whoever changes
-/// the only file and restarts the only node means it.
+/// Returns whether a starting node runs its own file instead of the site's stored configuration. It does if
+/// none is stored. A site's only node also adopts a file that has changed since it last adopted one, because
+/// editing the only file and restarting the only node is clearly intended.
 pub fn takes_file(agreed: Option<&Configured>, file: &str, alone: bool) -> bool {
     agreed.is_none_or(|agreed| alone && agreed.file != file_digest(file))
 }
 
-/// Who serves an instance.
+/// The node that serves an instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Assignment {
     pub node: String,
-    /// Rises with every assignment at the site, from 1: of two that claim an instance, the greater
-    /// one holds.
+    /// Increases with every assignment at the site, from 1. If two nodes claim an instance, the greater epoch
+    /// wins.
     pub epoch: u64,
 }
 
@@ -81,29 +82,28 @@ impl fmt::Display for DirectionName {
     }
 }
 
-/// A change of the state. Each may be applied again, by a proposer that did not hear the answer,
-/// without doing more.
+/// A change of the state. Each command is idempotent, so a proposer that missed the reply may repeat it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SiteCommand {
     /// `node` serves the instance from now on.
     Assign {
         instance: String,
         node: String,
-        /// Epoch of the assignment that this one replaces, 0 for none: what was planned on an older
-        /// state is refused.
+        /// The epoch of the assignment that this one replaces, or 0 for none. A command that was planned on
+        /// an older state is refused.
         over: u64,
     },
     /// Stops a direction until it is resumed, across restarts.
     Pause(DirectionName),
     Resume(DirectionName),
-    /// The node is to serve nothing, while others can: it is about to stop.
+    /// The node is about to stop, and should serve nothing while other nodes can.
     Drain {
         node: String,
     },
     Undrain {
         node: String,
     },
-    /// An operator wants the node to serve nothing, while others can.
+    /// An operator wants the node to serve nothing while other nodes can.
     SetAside {
         node: String,
     },
@@ -112,30 +112,30 @@ pub enum SiteCommand {
     },
     /// Adds to the audit log.
     Note(Record),
-    /// With the feed's name.
+    /// Changes the feed with this name.
     Feed(String, FeedChange),
-    /// Names the group's founding. Only the first word counts.
+    /// Stores the id of the group's bootstrap. Only the first such command has an effect.
     Found(Founding),
     /// The site runs this configuration from now on.
     Configure {
         text: String,
-        /// Digest of the file, if a node took its own.
+        /// The digest of the file, if a node adopted its own file.
         file: Option<u64>,
-        /// None: that of the configuration which is replaced.
+        /// With `None`, the version of the replaced configuration is kept.
         #[serde(default)]
         edition: Option<Edition>,
-        /// All nodes that are gone for good from now on, those that were so before and still are among them.
+        /// The complete new set of removed nodes, including those that were removed before.
         removed: BTreeSet<String>,
         /// Revision that this one replaces, 0 for none.
         over: u64,
     },
 }
 
-/// What became of a command.
+/// The result of a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CommandVerdict {
     Changed,
-    /// It was so already.
+    /// The state already had the requested value.
     Unchanged,
     Refused(CommandRefusal),
 }
@@ -143,7 +143,7 @@ pub enum CommandVerdict {
 /// Why a command was not carried out.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum CommandRefusal {
-    /// Look at the state again, and decide again.
+    /// The proposer should read the state and decide again.
     #[error(
         "{instance} was reassigned in the meantime (its epoch is {epoch}, not {over}); check `weft \
          status`, and repeat the command if you still need it"
@@ -187,7 +187,7 @@ impl SiteState {
         if changed { CommandVerdict::Changed } else { CommandVerdict::Unchanged }
     }
 
-    /// The epoch of the instance's assignment; 0: it has none.
+    /// Returns the epoch of the instance's assignment, or 0 if it has none.
     pub fn epoch_of(&self, instance: &str) -> u64 {
         self.instances.get(instance).map_or(0, |assignment| assignment.epoch)
     }
@@ -203,7 +203,8 @@ impl SiteState {
         self.draining.contains(node) || self.has_time(node)
     }
 
-    /// Whether it leaves, and runs on: it can serve until another one can go on where it is.
+    /// Returns whether the node is leaving but keeps running, so that it can serve until another node has
+    /// caught up.
     pub fn has_time(&self, node: &str) -> bool {
         let runs_on = self.removed.contains(node) || self.set_aside.contains(node);
         runs_on && !self.draining.contains(node)

@@ -1,6 +1,8 @@
-//! Which step the node that serves the new instance takes next.
+//! The state machine that drives a switchover. It runs on the node that serves the new instance, and decides
+//! the next step.
 //!
-//! Only the phase is stored. A node that takes over repeats the steps of that phase, all of which can be repeated.
+//! Only the phase is stored. A node that takes over repeats the steps of that phase, all of which are
+//! idempotent.
 
 use serde::{Deserialize, Serialize};
 
@@ -80,7 +82,7 @@ impl SwitchoverDriver {
         self.waits_for.as_deref()
     }
 
-    /// The next step for the switchover as it is stored now; None: nothing is left to do.
+    /// Returns the next step for the stored switchover, or `None` if nothing is left to do.
     pub fn step(&mut self, switchover: &Switchover, now_ms: u64) -> Option<SwitchoverStep> {
         let of = Some((switchover.id, switchover.phase));
         if self.of != of {

@@ -1,14 +1,14 @@
-//! Moves the applications' writes from one instance to another.
+//! The logic of `weft switchover`, which moves the applications' writes from one instance to another.
 //!
-//! The old instance is *fenced*: Weft sets `read_only` and records that it did so. The new instance is opened only when
-//! it has everything. All state is stored in the two instances, so any node can resume the work.
+//! The old instance is *fenced*: Weft sets `read_only` and records that it did so. The new instance is opened
+//! only when it has all changes. All state is stored in the two instances, so any node can resume the work.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `record` | what an instance stores, and what follows from it and from the server's settings |
-//! | `order` | what one instance does for an order, or why it refuses |
-//! | `driver` | which step the node that serves the new instance takes next |
-//! | `bypass` | recognizes a write that an application made despite the fence |
+//! | `record` | The state that an instance stores, and who may write to it as a result. |
+//! | `order` | Decides how one instance carries out or refuses an order. |
+//! | `driver` | Decides the next step of a switchover. |
+//! | `bypass` | Recognizes a write that an application made despite the fence. |
 
 pub mod bypass;
 pub mod driver;

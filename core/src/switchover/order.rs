@@ -1,8 +1,8 @@
-//! What one instance does for an order.
+//! Decides how one instance carries out an order of a switchover, such as fencing or opening its server.
 //!
-//! The caller holds a lock on the server, so orders never interleave. It reads the state, takes the one action that
-//! [`decide`] returns, and repeats that until there is none. It may die after any action, and an order may arrive
-//! twice or arbitrarily late.
+//! The caller holds a lock on the server, so orders never interleave. It reads the state, takes the one
+//! action that [`decide`] returns, and repeats that until there is none. It may die after any action, and an
+//! order may arrive twice or arbitrarily late.
 
 use serde::{Deserialize, Serialize};
 
@@ -89,7 +89,7 @@ impl SwitchoverRefusal {
     }
 }
 
-/// The next action; None: the order is carried out.
+/// The next action, or `None` once the order has been carried out.
 pub type OrderDecision = Result<Option<ServerAction>, SwitchoverRefusal>;
 
 /// Never returns an action for a server that is read-only for another reason than its fence.
@@ -171,7 +171,7 @@ fn reopen(state: &InstanceWrites, id: SwitchoverId, to: &str) -> Option<ServerAc
         .filter(|_| state.access() != WriteAccess::ReadOnly)
 }
 
-/// The record goes last, so that the server is never read-only without it.
+/// Deletes the fence's record last, so that the server is never read-only without it.
 fn remove_fence(state: &InstanceWrites, id: SwitchoverId) -> Option<ServerAction> {
     if state.access() != WriteAccess::Open {
         return Some(ServerAction::SetReadOnly(false));
@@ -205,12 +205,12 @@ fn close(state: &InstanceWrites, id: SwitchoverId, to: &str, force: bool) -> Ord
     }
 }
 
-/// Of a writable server: whether somebody turned `read_only` off after Weft had set it.
+/// Returns whether somebody turned `read_only` off after Weft had set it. The server must be writable.
 fn is_lifted(state: &InstanceWrites, fence: &WriteFence) -> bool {
     fence.state == FenceState::Lifted || fence.state == FenceState::Standing && fence.server == state.server
 }
 
-/// The record goes first, for the same reason as in [`remove_fence`].
+/// Stores the fence's record first, for the same reason as in [`remove_fence`].
 fn announce_fence(state: &InstanceWrites, switchover: SwitchoverId, to: &str) -> Option<ServerAction> {
     store(state, |record| {
         record.fences += 1;

@@ -1,4 +1,5 @@
-//! What an instance stores about switchovers, and who may write to it as a result.
+//! The state that an instance stores about switchovers and its write fence, and who may write to its server
+//! as a result.
 
 use std::fmt;
 
@@ -67,9 +68,9 @@ impl SwitchoverPhase {
 pub struct UnprovenSource {
     pub instance: String,
     pub channel: String,
-    /// The last change that was applied from it; None: not known.
+    /// The last change that was applied from the instance, if that is known.
     pub scn: Option<Scn>,
-    /// The time up to which its commits were applied, in milliseconds since 1970 UTC; None: not known.
+    /// The time up to which its commits were applied, in milliseconds since 1970 UTC, if that is known.
     pub time_ms: Option<u64>,
 }
 
@@ -125,8 +126,8 @@ impl Switchover {
     }
 }
 
-/// One server from one start to its end. A fence holds for one run only: while a server was down, another one may have
-/// been promoted.
+/// Identifies one run of a server process. A fence is valid for one run only, because another server may have
+/// been promoted while this one was down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerRun {
     pub server_id: u32,
@@ -140,7 +141,8 @@ pub enum FenceState {
     /// Weft is about to set `read_only`, or has just set it.
     Pending,
     Standing,
-    /// `read_only` is not Weft's for now. The instance is fenced again when its primary is writable.
+    /// Weft has handed `read_only` back to the DBA. The instance is fenced again when its primary is
+    /// writable.
     Released,
     /// Somebody turned `read_only` off on the fenced server. Weft leaves it so.
     Lifted,
@@ -168,7 +170,7 @@ pub struct WriteFence {
     pub state: FenceState,
     /// Counts how often the instance was fenced. It changes if the instance was writable in between.
     pub serial: u64,
-    /// File number and position at which the server's binlog ended when the fence stood.
+    /// The file number and position at which the server's binlog ended when the fence took effect.
     pub binlog_end: (u32, u64),
 }
 
@@ -196,7 +198,7 @@ impl SwitchoverRecord {
         serde_json::to_string(self).expect("plain data is always JSON")
     }
 
-    /// None: the text is damaged, or a later release wrote it.
+    /// Returns `None` if the text is damaged, or if a later release wrote it.
     pub fn decode(text: &str) -> Option<SwitchoverRecord> {
         serde_json::from_str::<SwitchoverRecord>(text).ok().filter(|record| record.version == FORMAT)
     }
@@ -230,7 +232,7 @@ pub enum ReadOnlyMode {
     Off,
     /// `read_only = ON`, which is what a fence sets.
     On,
-    /// `super_read_only` and its kin, which Weft never sets.
+    /// `super_read_only` or a similar setting, which Weft never sets.
     Strict,
 }
 

@@ -1,4 +1,5 @@
-//! What an instance makes of the things that happen to its server. `model` has whole switchovers.
+//! Tests how an instance's fence responds to restarts and other events at its server. `model` tests whole
+//! switchovers.
 
 mod model;
 

@@ -1,4 +1,4 @@
-//! Ids of traces, and which transactions have one.
+//! Computes trace and span ids, and samples the transactions that are traced.
 
 use std::fmt;
 use std::num::NonZeroU32;
@@ -22,34 +22,34 @@ impl fmt::Display for TraceId {
 }
 
 impl TraceId {
-    /// The span that all others of the trace are below: the same wherever it is asked for.
+    /// Returns the id of the trace's root span, which is the same on every node.
     pub fn root(self) -> SpanId {
         self.span("")
     }
 
-    /// The span with this name, of which a trace has one: others can refer to it before it is there.
+    /// Returns the id of the trace's span with this name. Other spans can refer to it before it exists.
     pub fn span(self, name: &str) -> SpanId {
         // 0 stands for no span.
         SpanId(xxh3_64_with_seed(name.as_bytes(), self.0 as u64).max(1))
     }
 }
 
-/// Draws the transactions of one instance that are traced: by hash, so that every node draws the same.
+/// Samples the transactions of one instance by hash, so that every node traces the same ones.
 ///
-/// An id is XXH3 of the transaction's SCN (128 bits), seeded by cluster and instance. Its last 56 bits decide, as
-/// the W3C's Trace Context (level 2) and OpenTelemetry's consistent sampling have it: collectors that sample further
-/// keep or drop whole traces.
+/// An id is the 128-bit XXH3 hash of the transaction's SCN, seeded by the cluster and instance. Its last 56
+/// bits decide, as in the W3C's Trace Context (level 2) and OpenTelemetry's consistent sampling. Collectors
+/// that sample further therefore keep or drop whole traces.
 #[derive(Debug, Clone, Copy)]
 pub struct Draw {
     seed: u64,
-    /// Ids whose last 56 bits are below this are not drawn.
+    /// Ids whose last 56 bits are below this are not sampled.
     threshold: u64,
 }
 
 const DECIDING_BITS: u32 = 56;
 
 impl Draw {
-    /// One transaction in `one_in` of the instance with this full name.
+    /// Samples one in `one_in` transactions of the instance with this full name.
     pub fn new(cluster: &str, instance: &str, one_in: NonZeroU32) -> Draw {
         let all = 1_u64 << DECIDING_BITS;
         Draw {
@@ -58,13 +58,13 @@ impl Draw {
         }
     }
 
-    /// Id of the transaction that this change is part of, traced or not.
+    /// Returns the trace id of this change's transaction, whether it is sampled or not.
     pub fn id(&self, change: Scn) -> TraceId {
         // 0 stands for no trace.
         TraceId(xxh3_128_with_seed(&change.transaction().to_bytes(), self.seed).max(1))
     }
 
-    /// The same, if the transaction is traced.
+    /// Returns the trace id if the change's transaction is sampled.
     pub fn drawn(&self, change: Scn) -> Option<TraceId> {
         let id = self.id(change);
         let deciding = id.0 as u64 & ((1 << DECIDING_BITS) - 1);
@@ -84,7 +84,7 @@ mod tests {
         Scn::of_transaction(1, 2, 400 * n)
     }
 
-    /// A node of another release, on another machine, must come to these too.
+    /// Nodes of other releases and on other machines must compute the same ids.
     #[test]
     fn ids_are_what_they_were() {
         let id = draw("sh.main", 1).id(scn(1));

@@ -1,8 +1,8 @@
-//! Traces of changes, from the commit at their source to that at each target.
+//! Distributed tracing of changes, from the commit at their source to the commit at each target.
 //!
-//! Which transactions are traced, and under which ids, are functions of their place in the source's history ([`id`]):
-//! the nodes of all sites come to the same without a word between them. [`times`] has what two clocks and a binlog can
-//! say of when something was.
+//! The sampling decision and the trace id depend only on a transaction's SCN ([`id`]), so the nodes of all
+//! sites agree on them without communicating. [`times`] estimates the times of spans from binlog timestamps
+//! and the clocks of different machines.
 
 pub mod id;
 pub mod times;

@@ -1,12 +1,12 @@
-//! When something was, as far as clocks tell. What they do not tell is not made up: a span never shows a wait that may
-//! not have been.
+//! Estimates the times in a trace from binlog timestamps and the clocks of different machines. The estimates
+//! are conservative, so a span never shows a wait that may not have happened.
 
 use crate::time::Micros;
 
-/// A commit, by the clock of the node that read it.
+/// The time of a commit, by the clock of the node that read it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Committed {
-    /// The latest moment at which it can have been; not after it was read.
+    /// The latest possible time of the commit. It is never after the commit was read.
     pub at: Micros,
     /// How much earlier it may have been, in microseconds.
     pub earlier_us: u64,
@@ -14,10 +14,11 @@ pub struct Committed {
 
 const SECOND_US: u64 = 1_000_000;
 
-/// What a binlog says of a commit that was read at `read`. `ahead_us` is the server's clock less the node's.
+/// Estimates the time of a commit that was read from the binlog at `read`. `ahead_us` is the server's clock
+/// minus the node's.
 ///
-/// MariaDB says the whole second in which the last statement began, MySQL the microsecond. A commit of MySQL in the
-/// very microsecond in which a second begins is taken for one of MariaDB.
+/// MariaDB logs the whole second in which the last statement began, and MySQL logs the microsecond. A MySQL
+/// commit that falls exactly on a second is treated like one of MariaDB.
 pub fn committed(commit_time: Micros, ahead_us: i64, read: Micros) -> Committed {
     let earlier_us = if commit_time.0.is_multiple_of(SECOND_US) { SECOND_US } else { 0 };
     let latest = moved(commit_time, ahead_us.saturating_neg()).plus(earlier_us);
@@ -25,7 +26,7 @@ pub fn committed(commit_time: Micros, ahead_us: i64, read: Micros) -> Committed 
     Committed { at, earlier_us: earlier_us.saturating_sub(latest.since(at)) }
 }
 
-/// So many microseconds later, or earlier: what a clock says that is so far ahead.
+/// Shifts a time by a signed number of microseconds.
 pub fn moved(time: Micros, by_us: i64) -> Micros {
     Micros(time.0.saturating_add_signed(by_us))
 }
@@ -34,13 +35,13 @@ pub fn moved(time: Micros, by_us: i64) -> Micros {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Apart {
     pub ahead_us: i64,
-    /// It may be so much more or less, in microseconds.
+    /// The uncertainty of `ahead_us` in either direction, in microseconds.
     pub within_us: u64,
 }
 
 impl Apart {
-    /// From a question that was asked and answered at these times of this node's clock, and what the other's clock
-    /// said in between.
+    /// Computes the offset from one round trip. `asked` and `answered` are by this node's clock, and `theirs`
+    /// is the other node's reading in between.
     pub fn measured(asked: Micros, answered: Micros, theirs: Micros) -> Apart {
         let took_us = answered.since(asked);
         let middle = asked.plus(took_us / 2);
@@ -49,8 +50,9 @@ impl Apart {
     }
 }
 
-/// When a message was sent that was received at `received`, both by the sender's clock: the one before it on the same
-/// line took `took_us`, from the sender's clock to that of who received it. `apart` is the sender's clock less that.
+/// Estimates when a message was sent from when it was `received`, both by the sender's clock. `took_us` is
+/// the previous message's time of receipt by the receiver's clock, minus its time of sending by the sender's
+/// clock. `apart` is the sender's clock minus the receiver's.
 pub fn sent(received: Micros, took_us: i64, apart: Apart) -> Micros {
     let took_us = u64::try_from(took_us.saturating_add(apart.ahead_us)).unwrap_or_default();
     received.minus(took_us)

@@ -1,5 +1,6 @@
-//! Three instances, of which one accepts writes at first. Operators start and abort switchovers at random, nodes die
-//! between any two actions, and orders are lost, repeated and delayed.
+//! A randomized model test of switchovers between three instances, of which one accepts writes at first.
+//! Operators start and abort switchovers at random, nodes die between any two actions, and orders are lost,
+//! repeated and delayed.
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
