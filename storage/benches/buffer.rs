@@ -1,4 +1,5 @@
-//! What the event buffer costs a transaction: on its way in, and out again to a reader. `cargo bench --bench buffer`
+//! Measures the cost of appending a transaction to the event buffer, and of reading it back. Run it with
+//! `cargo bench --bench buffer`.
 
 use std::hint::black_box;
 
@@ -77,7 +78,7 @@ fn appending_and_reading(criterion: &mut Criterion) {
         let mut group = criterion.benchmark_group(format!("buffer, {each} rows a transaction"));
         group.throughput(Throughput::ElementsAndBytes { elements: u64::from(ROWS), bytes });
         group.bench_function("append", |bencher| {
-            // The buffer and its directory go when the time is taken.
+            // The buffer and its directory are dropped after the measurement.
             let add = |(buffer, directory): (MmapBuffer, TempDir)| {
                 append(&buffer, &transactions);
                 (buffer, directory)

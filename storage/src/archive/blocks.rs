@@ -1,13 +1,14 @@
-//! A compressed file that can be read from anywhere. `zstd -d` makes the plain one of it.
+//! The compressed format of archived binlog files. It allows reads at any offset, and `zstd -d` restores the
+//! original file.
 //!
-//! | bytes | field |
+//! | Bytes | Field |
 //! |---|---|
-//! | any | a zstd frame with its checksum for each MiB |
-//! | 4, 4 | the magic number of a frame that zstd skips, and the length of what follows |
-//! | 4 each | the lengths of the frames |
-//! | 8 | the length of the plain file |
+//! | any | One zstd frame with a checksum for each MiB. |
+//! | 4, 4 | The magic number of a skippable frame, and the length of what follows. |
+//! | 4 each | The lengths of the frames. |
+//! | 8 | The length of the uncompressed file. |
 //!
-//! Little-endian. Source: RFC 8878, "Skippable Frames".
+//! Numbers are little-endian. Source: RFC 8878, "Skippable Frames".
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -16,7 +17,7 @@ use std::path::Path;
 
 const BLOCK_BYTES: u64 = 1 << 20;
 const SKIPPABLE: u32 = 0x184d_2a50;
-/// Higher ones take several times as long, for a tenth less.
+/// Higher levels take several times as long, and save only a tenth of the size.
 const LEVEL: i32 = 1;
 
 pub(super) fn pack(plain: &File, to: &mut impl Write) -> io::Result<()> {
@@ -64,7 +65,7 @@ impl BlockFile {
         is_whole.then_some(BlockFile { file, length, frames, block: None }).ok_or_else(damaged)
     }
 
-    /// Of the plain file.
+    /// Returns the uncompressed length.
     pub fn length(&self) -> u64 {
         self.length
     }

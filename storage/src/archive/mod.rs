@@ -1,12 +1,13 @@
-//! An instance's binlog files on this node's disk.
+//! Stores the binlog archive of one instance on this node's disk.
 //!
-//! | path | holds |
+//! | Path | Contents |
 //! |---|---|
-//! | `NUMBER.json` | the format of all three, and an [`ArchiveFile`]; written behind the file's head, and deleted first |
-//! | `NUMBER` | the file, as its server wrote it |
-//! | `NUMBER.zst` | the same once another one follows it: see `blocks` |
+//! | `NUMBER.json` | The format version of all three files, and an [`ArchiveFile`]. It is written after the head of the binlog file, and deleted first. |
+//! | `NUMBER` | The binlog file, as its server wrote it. |
+//! | `NUMBER.zst` | The compressed file, once another file follows it. See `blocks`. |
 //!
-//! The newest file is not synced: what a crash takes of it comes again from the server or from another node.
+//! The newest file is not synced. Whatever a crash loses of it is fetched again from the server or from
+//! another node.
 
 mod blocks;
 mod shelf;
@@ -31,7 +32,7 @@ use shelf::Shelf;
 
 const SCAN_BYTES: u64 = 1 << 20;
 
-/// One task adds to it, another may tidy it, and any number read.
+/// An archive on disk. One task appends to it, another may compress and purge files, and any number may read.
 pub struct DiskArchive {
     shelf: Shelf,
     listing: watch::Sender<Arc<Listing>>,
@@ -120,7 +121,7 @@ impl DiskArchive {
     fn close_and_create(&self, about: ArchiveFile, head: &[u8]) -> Result<(), StoreError> {
         let (mut newest, mut closed) = (lock(&self.newest), 0);
         if let Some(GrowingFile { about: old, file, scanner }) = &*newest {
-            // Its rotation counts now that what it names is there.
+            // The old file's rotate event becomes readable now that the file it names exists.
             let follows =
                 about.follows.filter(|ends| ends.number == old.number && ends.position <= scanner.fed());
             closed = follows.map_or(0, |ends| ends.position).max(scanner.whole().position);
@@ -213,7 +214,7 @@ impl WritableArchive for DiskArchive {
         let numbers: Vec<u32> = self.listing().files.iter().map(|listed| listed.file.number).collect();
         let Some((newest, closed)) = numbers.split_last() else { return Ok((0, false)) };
         let mut plain = closed.iter().filter(|number| self.shelf.is_plain(**number));
-        // On a full disk it is giving up that helps.
+        // Continue even if compression fails, because on a full disk only purging helps.
         let packed = plain.next().map_or(Ok(()), |number| self.shelf.pack(*number));
         let mut bytes: u64 =
             closed.iter().chain([newest]).map(|number| self.shelf.stored_bytes(*number)).sum();

@@ -1,4 +1,5 @@
-//! The files of one archive, each by its number.
+//! The directory of one binlog archive. It lists, creates, compresses, opens and deletes files by their
+//! numbers.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -55,7 +56,8 @@ impl Shelf {
         move |error| failed(&self.path(number, PLAIN), &error)
     }
 
-    /// Makes the directory, and deletes what a crash left half.
+    /// Lists the files. It creates the directory if necessary, and deletes files that a crash left
+    /// incomplete.
     pub fn list(&self) -> Result<Vec<ListedFile>, StoreError> {
         let read = || {
             fs::create_dir_all(&self.directory)?;
@@ -128,7 +130,7 @@ impl Shelf {
         packed.and_then(|()| remove_if_there(&plain)).map_err(self.failure(number))
     }
 
-    /// The file as one that can grow.
+    /// Opens the file for appending, and decompresses it first if necessary.
     pub fn unpack(&self, number: u32) -> Result<File, StoreError> {
         let (plain, packed) = (self.path(number, PLAIN), self.path(number, PACKED));
         let unpacked = || {
@@ -141,7 +143,8 @@ impl Shelf {
         unpacked().map_err(self.failure(number))
     }
 
-    /// A plain file is deleted only once the packed one is there.
+    /// Opens the file for reading. One of its two forms always exists, because the uncompressed one is
+    /// deleted only after the compressed one is complete.
     pub fn open(&self, number: u32) -> Result<Box<dyn ArchivedBytes>, StoreError> {
         let (plain, packed) = (self.path(number, PLAIN), self.path(number, PACKED));
         Ok(match File::open(&plain) {

@@ -1,4 +1,4 @@
-//! Archives in directories, and their readers.
+//! Tests binlog archives and their readers on real directories.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -85,7 +85,7 @@ fn whatever_a_crash_leaves_of_the_newest_file_the_archive_ends_with_a_whole_tran
     }
 }
 
-/// A node that looked twice at the listing while another thread changed it hung for ever.
+/// A regression test: a node hung for ever if it read the listing twice while another thread changed it.
 #[test]
 fn whoever_holds_a_listing_holds_up_no_change_and_sees_none() {
     let (_directory, archive, _) = filled(&[1]);

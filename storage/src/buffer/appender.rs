@@ -1,4 +1,5 @@
-//! The one writer of a buffer: puts frames behind each other and publishes whole transactions.
+//! The single writer of an event buffer. It appends frames to the newest segment, starts new segments, and
+//! publishes complete transactions to readers.
 
 use std::io;
 use std::sync::Arc;
@@ -17,64 +18,65 @@ use super::segment::{Segment, SegmentWriter};
 use crate::data::room::with_room;
 use crate::data::trouble::REBUILD_DATA;
 
-/// Memory that is kept from one frame to the next, in bytes.
+/// How many bytes of the encoding buffer are kept between frames.
 const SCRATCH_BYTES_KEPT: usize = 8 << 20;
-/// Files are a multiple of this long.
+/// The length of a segment file is a multiple of this.
 const PAGE_BYTES: u64 = 4096;
 
-/// Frames that wait are written once they are so many bytes, or somebody looks.
+/// Buffered frames are written once they reach this size, or when a reader needs them.
 const WAITING_BYTES_MAX: usize = 64 << 10;
-/// Longer frames do not wait.
+/// Larger frames are written at once.
 const WAITING_FRAME_BYTES_MAX: usize = 16 << 10;
 
-/// The writing end of a buffer; one a buffer, behind its lock.
+/// The writer of an event buffer. Each buffer has one, protected by a lock.
 #[derive(Default)]
 pub struct Appender {
     pub chain: Chain,
-    /// Writes the newest segment; None before the first frame.
+    /// The writer of the newest segment, or `None` before the first frame.
     active: Option<SegmentWriter>,
-    /// Where its next frame goes.
+    /// The offset of the next frame in that segment.
     pub at: u64,
-    /// Number of the first segment where there is none.
+    /// The number for the first segment, while none exists.
     first_number: u64,
-    /// Segments that filled up while a large transaction is open, oldest first, with the ends of
-    /// their frames: published with its last part.
+    /// The segments that filled up during the open large transaction, oldest first, each with the end of its
+    /// frames. They are published with the transaction's last part.
     filled: Vec<(Arc<Segment>, u64)>,
-    /// Small transactions before `at` that the file does not have yet: to write each by itself would cost more than all
-    /// the rest of appending it.
+    /// Small transactions before `at` that have not been written to the file yet. Writing each separately
+    /// would cost more than all the rest of appending it.
     waiting: Vec<u8>,
-    /// They.
+    /// The transactions in `waiting`.
     whole: Vec<Completed>,
-    /// Segments below this one were to go for the budget when the newest was made, unless they were kept.
+    /// Segments below this number could be evicted for the budget when the newest one was created, unless
+    /// they had to be retained.
     pub evictable_below: u64,
-    /// The last write failed: whoever appends is to know.
+    /// The last write failed, and the next append must retry it and report the error.
     has_failed: bool,
     scratch: Vec<u8>,
 }
 
 impl Appender {
-    /// Goes on where a recovery ended.
+    /// Continues where recovery ended.
     ///
     /// # Errors
-    /// Those of the file system.
+    /// The newest segment cannot be opened.
     pub fn resume(chain: Chain, newest: Option<&Arc<Segment>>) -> io::Result<Appender> {
         let at = newest.map_or(DATA_AT, |segment| segment.end().offset);
         let active = newest.map(|segment| SegmentWriter::open(segment, at)).transpose()?;
         Ok(Appender { chain, active, at, ..Appender::default() })
     }
 
-    /// States where the history begins, while nothing was ever appended.
+    /// Sets where the history begins, if nothing has been appended yet.
     pub fn begin(&mut self, ring: &Ring, at: Scn) {
         if self.active.is_none() && ring.newest().is_none() {
             self.chain.whole = Some(at.transaction());
         }
     }
 
-    /// Discards everything. Readers that are under way come to an end that is followed by nothing.
+    /// Discards everything. Existing readers reach the end of their segment and find no successor.
     pub fn clear(&mut self, ring: &Ring) {
-        // A gap in the numbers: what comes next does not go on where those readers are.
+        // Skip a number, so that existing readers cannot continue into the new history.
         let first_number = self.newest().map_or(self.first_number, |newest| newest.head.number + 2);
-        // Of these, and of a large transaction that is under way, nothing more will be read.
+        // Seal these segments, so that nothing more is read from them or from an open large transaction.
         let waiting = self.filled.iter().map(|(segment, _)| segment).chain(self.newest());
         waiting.for_each(|segment| segment.publish(segment.end().offset, true));
         ring.drop_all();
@@ -82,10 +84,10 @@ impl Appender {
         *self = Appender { first_number, ..Appender::default() };
     }
 
-    /// Goes on behind `at`, as if everything up to there had been held and dropped.
+    /// Starts the history after `at`, as if everything up to that SCN had been stored and evicted.
     ///
     /// # Errors
-    /// `Write`; `Damaged` if something is held.
+    /// Returns `Write` if the disk fails, and `Damaged` if the buffer is not empty.
     pub fn begin_behind(&mut self, ring: &Ring, at: Scn, history: HistoryDigest) -> Result<(), BufferError> {
         if self.active.is_some() {
             return Err(ring.damaged(format!(
@@ -111,13 +113,14 @@ impl Appender {
         Ok(())
     }
 
-    /// Appends a frame, and publishes it if it makes its transaction whole, as soon as somebody looks.
+    /// Appends a frame. If the frame completes its transaction, the transaction becomes visible as soon as a
+    /// reader needs it.
     ///
-    /// The first frame of a transaction while parts of another are waiting takes those back. A
-    /// part can be appended again after an error.
+    /// If a frame starts a transaction while another is incomplete, the incomplete one is rolled back. A part
+    /// can be appended again after an error.
     ///
     /// # Errors
-    /// `NotRising`, `Write`; `Damaged` for a transaction that cannot become a frame.
+    /// Returns `NotRising` or `Write`, and `Damaged` if the transaction cannot be encoded.
     pub fn append(&mut self, ring: &Ring, transaction: &Transaction) -> Result<(), BufferError> {
         let mut scratch = std::mem::take(&mut self.scratch);
         let appended = match frame::encode_into(transaction, &mut scratch) {
@@ -133,10 +136,10 @@ impl Appender {
         appended
     }
 
-    /// As [`Appender::append`], of bytes that are a sound frame and nothing else.
+    /// Like [`Appender::append`], for bytes that are exactly one valid frame.
     ///
     /// # Errors
-    /// `NotRising`, `Write`.
+    /// Returns `NotRising` or `Write`.
     pub fn append_frame(&mut self, ring: &Ring, bytes: &[u8]) -> Result<(), BufferError> {
         let prefix = frame::peek(bytes).expect("it was encoded or verified just now");
         match self.chain.follows(&prefix) {
@@ -161,10 +164,10 @@ impl Appender {
         Ok(())
     }
 
-    /// Writes what waits, and shows it to readers.
+    /// Writes the buffered frames, and publishes them to readers.
     ///
     /// # Errors
-    /// Those of the file system; it waits on then.
+    /// The write failed. The frames stay buffered.
     pub fn write_waiting(&mut self, ring: &Ring) -> io::Result<()> {
         if self.waiting.is_empty() {
             return Ok(());
@@ -182,7 +185,8 @@ impl Appender {
         }
         active.publish(self.at, false);
         newest.into_iter().for_each(|newest| ring.set_newest(newest));
-        // Last: whoever finds that nothing waits takes no lock, and must see all of it.
+        // This must come last. A reader that finds nothing buffered takes no lock, and must see all of the
+        // above.
         ring.waits.store(false, Ordering::Release);
         Ok(())
     }
@@ -191,7 +195,7 @@ impl Appender {
         self.active.as_ref().map(|active| &active.segment)
     }
 
-    /// Writes a frame where the next one goes, or has it wait.
+    /// Writes a frame at the end of the buffer, or buffers it if `waits` is set.
     fn write(&mut self, ring: &Ring, prefix: &FramePrefix, bytes: &[u8], waits: bool) -> io::Result<()> {
         let is_room = |newest: &Arc<Segment>| self.at + bytes.len() as u64 <= newest.head.file_bytes;
         let is_room = self.newest().is_some_and(is_room);
@@ -209,7 +213,8 @@ impl Appender {
         Ok(())
     }
 
-    /// Where the disk is full, the oldest segments go for it.
+    /// Writes bytes to the newest segment. If the disk is full, the oldest segments are evicted to make
+    /// space.
     fn write_at(&mut self, ring: &Ring, at: u64, bytes: &[u8]) -> io::Result<()> {
         let needed_from = self.needed_from();
         let active = self.active.as_mut().expect("there is a segment with room");
@@ -218,15 +223,16 @@ impl Appender {
         written
     }
 
-    /// Number of the oldest segment that may not go: the newest one, or where the open transaction begins. Without its
-    /// head that could not be published, so for a transaction larger than the budget the budget is overdrawn.
+    /// Returns the number of the oldest segment that must not be evicted: the newest one, or the one in which
+    /// the open transaction begins. That transaction cannot be published without its start, so one that is
+    /// larger than the budget exceeds the budget.
     pub fn needed_from(&self) -> u64 {
         let newest = self.newest().map_or(0, |newest| newest.head.number);
         let open = self.chain.open.and_then(|open| open.first).map(|first| first.segment);
         open.unwrap_or(newest).min(newest)
     }
 
-    /// Begins the next segment, with room for the frame; the one before is full.
+    /// Starts the next segment, with space for the frame, because the current one is full.
     fn roll(&mut self, ring: &Ring, prefix: &FramePrefix) -> io::Result<()> {
         if let Some(full) = &mut self.active {
             full.wipe(self.at)?;
@@ -245,7 +251,8 @@ impl Appender {
         if prefix.begins() {
             segment.notes_mut().summary.floor = self.chain.whole;
         }
-        // In the list before the one before it is sealed: a reader at its end looks here next.
+        // Add it to the list before sealing the previous segment, because a reader at that segment's end
+        // looks for it next.
         ring.push(segment);
         if let Some(SegmentWriter { segment: full, .. }) = self.active.replace(writer) {
             full.notes_mut().chain_at_end = self.chain;
@@ -258,7 +265,7 @@ impl Appender {
         Ok(())
     }
 
-    /// Creates a segment within the budget, evicting the oldest; so too where the disk is full.
+    /// Creates a segment. The oldest ones are evicted if the budget or a full disk requires it.
     fn create(&mut self, ring: &Ring, head: SegmentHead) -> io::Result<Segment> {
         let limit = self.needed_from();
         self.evictable_below = limit;
@@ -275,7 +282,7 @@ impl Appender {
         };
         began_in.into_iter().for_each(|segment| segment.note_begun(done));
         active.note_completed(done);
-        // Newest first: a reader that gets to a part finds the ones after it.
+        // Publish the newest segment first, so that a reader that reaches a part also finds the later ones.
         active.publish(self.at, false);
         for (segment, end) in self.filled.drain(..).rev() {
             segment.publish(end, true);
@@ -283,10 +290,10 @@ impl Appender {
         ring.set_newest(done.scn);
     }
 
-    /// Takes the parts of an open transaction back: the capture reads it again from its start.
+    /// Rolls back the parts of the open transaction, which capture reads again from its start.
     ///
     /// # Errors
-    /// Those of the file system. Nothing is changed then but what was written of the transaction.
+    /// A file operation failed. Only the transaction's own bytes may have changed.
     fn take_back(&mut self, ring: &Ring) -> io::Result<()> {
         let Some(open) = self.chain.open else { return Ok(()) };
         if let Some(first) = open.first {
@@ -294,7 +301,7 @@ impl Appender {
             let began_in = began_in.next().map(|(segment, end)| SegmentWriter::open(segment, *end));
             if let Some(writer) = began_in.transpose()? {
                 ring.drop_after(first.segment);
-                // Its parts in the segments behind it are gone.
+                // The transaction's parts in later segments are gone.
                 (self.active, self.at) = (Some(writer), first.offset);
                 self.filled.clear();
             }

@@ -1,4 +1,5 @@
-//! The schema history on disk and in memory.
+//! Stores the catalog (the schema history) of an event buffer in an append-only file, and keeps all its
+//! entries in memory.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufReader, Seek, SeekFrom, Write};
@@ -22,7 +23,7 @@ pub struct Catalog {
 
 struct CatalogFile {
     file: File,
-    /// Bytes of the head and whole records.
+    /// The length of the header and all complete records.
     bytes: u64,
     dirty: bool,
 }
@@ -31,10 +32,10 @@ struct CatalogFile {
 type Entries = Vec<Arc<CatalogEntry>>;
 
 impl Catalog {
-    /// Reads the file at `path` and cuts a torn end off, or creates it.
+    /// Reads the file at `path` and truncates a torn end, or creates the file.
     ///
     /// # Errors
-    /// Those of the file system; `InvalidData` for a file of another kind.
+    /// Returns I/O errors, and `InvalidData` for a file of another kind.
     pub fn open(path: &Path) -> io::Result<Catalog> {
         let mut file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
         let mut entries = Entries::default();
@@ -76,10 +77,10 @@ impl Catalog {
         Ok(())
     }
 
-    /// Forgets all entries: the next one has id 0 again.
+    /// Deletes all entries, so that the next one has id 0.
     ///
     /// # Errors
-    /// Those of the file system.
+    /// The file cannot be truncated.
     pub fn clear(&self) -> io::Result<()> {
         let mut log = self.file.lock().expect("nothing panics while it holds the catalog's file");
         log.file.set_len(HEAD_BYTES as u64)?;
@@ -93,7 +94,7 @@ impl Catalog {
         self.entries.read().expect("nothing panics while it holds the entries")
     }
 
-    /// How many entries there are: ids below it are taken.
+    /// Returns the number of entries, which is also the next id.
     pub fn len(&self) -> u32 {
         self.entries().len() as u32
     }
@@ -106,7 +107,7 @@ impl Catalog {
         self.entries().get(id.0 as usize).cloned()
     }
 
-    /// Puts everything on disk; how many entries are there then at least.
+    /// Syncs the file, and returns how many entries are certainly on disk.
     pub fn sync(&self) -> io::Result<u32> {
         let mut log = self.file.lock().expect("nothing panics while it holds the catalog's file");
         if log.dirty {
@@ -140,7 +141,8 @@ fn upgrade_legacy_head(file: &File) -> io::Result<()> {
     if head == legacy.head() { file.write_all_at(&CATALOG_KIND.head(), 0) } else { Ok(()) }
 }
 
-/// Reads entries up to the first that is not whole or not the next; the bytes up to there.
+/// Reads entries up to the first that is incomplete or out of sequence, and returns the length of the valid
+/// part.
 fn read_entries(file: &File, entries: &mut Entries) -> io::Result<u64> {
     let mut reader = RecordReader::new(BufReader::new(file), CATALOG_KIND)
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))?;

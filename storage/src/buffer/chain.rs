@@ -1,16 +1,17 @@
-//! Which frame may follow which: the one rule for appending and for reading a segment back.
+//! Tracks the end of an event buffer's history, and decides which frame may come next. Appending and crash
+//! recovery use this same rule.
 
 use rkyv::{Archive, Deserialize, Serialize};
 use weft_core::buffer::frame::FramePrefix;
 use weft_core::buffer::history::HistoryDigest;
 use weft_core::scn::Scn;
 
-/// Where a frame lies.
+/// The location of a frame.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FramePlace {
     /// Number of the segment.
     pub segment: u64,
-    /// Bytes from the start of its file.
+    /// The byte offset in the segment's file.
     pub offset: u64,
 }
 
@@ -18,9 +19,9 @@ pub struct FramePlace {
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OpenTransaction {
     pub scn: Scn,
-    /// Index of the part that must come next; None where any may, as the parts before are gone.
+    /// The index of the next part, or `None` if any index is allowed because the earlier parts were evicted.
     pub next_part: Option<u32>,
-    /// Where its first part lies; None if that is gone.
+    /// The location of the first part, or `None` if it was evicted.
     pub first: Option<FramePlace>,
     /// The last frame before it, and the digest of the history up to there.
     pub frame_before: Option<Scn>,
@@ -30,37 +31,37 @@ pub struct OpenTransaction {
 /// The end of a history.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Chain {
-    /// The newest whole transaction, or where the history was said to begin.
+    /// The newest complete transaction, or the SCN that was set as the start of the history.
     pub whole: Option<Scn>,
-    /// The last frame, part or whole.
+    /// The last frame, which may be part of a transaction.
     pub last_frame: Option<Scn>,
-    /// Of the whole history up to `last_frame`.
+    /// The digest of the history up to `last_frame`.
     pub digest: HistoryDigest,
     pub open: Option<OpenTransaction>,
 }
 
-/// How a frame would follow.
+/// How a frame relates to the end of the history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Follows {
     /// It begins a transaction.
     Begins,
     /// It is the next part of the open one.
     Continues,
-    /// It does neither, or its SCN does not rise.
+    /// It does neither, or its SCN does not increase.
     Not,
 }
 
-/// A transaction that became whole.
+/// A transaction whose last frame has been appended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Completed {
     pub scn: Scn,
-    /// Where its first frame lies; None if that is gone.
+    /// The location of its first frame, or `None` if that was evicted.
     pub first: Option<FramePlace>,
 }
 
 impl Chain {
-    /// How the frame would follow. A frame that begins a transaction while another is open follows
-    /// too: a capture that lost its connection reads the large transaction again from its start.
+    /// Returns how the frame would continue the history. A frame may start a transaction while another is
+    /// open, because capture reads a large transaction again from its start after a lost connection.
     pub fn follows(&self, frame: &FramePrefix) -> Follows {
         let scn = frame.scn.transaction();
         if frame.begins() {
@@ -78,8 +79,8 @@ impl Chain {
         }
     }
 
-    /// Lets the frame follow, with which the history has this digest. The caller has asked
-    /// [`Chain::follows`], and has taken an open transaction back before it begins another.
+    /// Appends a frame, after which the history has this digest. The caller must have checked
+    /// [`Chain::follows`], and must roll back an open transaction before it starts another.
     pub fn take(&mut self, frame: &FramePrefix, digest: HistoryDigest, at: FramePlace) -> Option<Completed> {
         let scn = frame.scn.transaction();
         if frame.begins() {
@@ -103,7 +104,7 @@ impl Chain {
         None
     }
 
-    /// Forgets the open transaction; what it was.
+    /// Rolls back the open transaction, and returns it.
     pub fn take_back(&mut self) -> Option<OpenTransaction> {
         let open = self.open.take()?;
         (self.last_frame, self.digest) = (open.frame_before, open.digest_before);

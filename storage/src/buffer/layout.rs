@@ -1,24 +1,24 @@
-//! What stands around the frames: the head of a segment, its index file, the buffer's meta file.
+//! The file formats of the event buffer: a segment's header, its index file, and the buffer's meta file.
 //!
-//! Head of a segment, format 1, [`DATA_AT`] bytes, numbers little-endian:
+//! A segment's header has format 1 and [`DATA_AT`] bytes. Numbers are little-endian.
 //!
-//! | offset | bytes | field |
+//! | Offset | Bytes | Field |
 //! |---|---|---|
 //! | 0 | 8 | magic `WEFTSEGM` |
 //! | 8 | 2 | format version |
 //! | 10 | 2 | `n`, length of the instance's name |
-//! | 12 | 4 | flags: bit 0 the SCN at 40 is set, bit 1 the SCN at 60 is set |
+//! | 12 | 4 | flags: bit 0 if the SCN at 40 is set, bit 1 if the SCN at 60 is set |
 //! | 16 | 8 | number of the segment |
 //! | 24 | 8 | length of the file in bytes |
 //! | 32 | 8 | 0 |
 //! | 40 | 20 | SCN of the last frame before this segment |
-//! | 60 | 20 | SCN of the newest whole transaction before it |
+//! | 60 | 20 | SCN of the newest complete transaction before this segment |
 //! | 80 | n | full name of the instance |
 //! | 480 | 16 | digest of the history before this segment |
 //! | 508 | 4 | CRC32 of the bytes 0..508 |
 //!
-//! Frames follow back to back; where none follows there are zeros. The index file and the meta file
-//! are records (see `data::records`) of rkyv archives.
+//! Frames follow without gaps, and the rest of the file is zeros. The index file and the meta file contain
+//! rkyv archives in records (see `data::records`).
 
 use rkyv::rancor::Failure;
 use rkyv::util::AlignedVec;
@@ -59,12 +59,12 @@ pub struct SegmentHead {
     pub last_frame: Option<Scn>,
     /// The newest whole transaction before this segment, or where the history began.
     pub whole: Option<Scn>,
-    /// Of the history up to `last_frame`.
+    /// The digest of the history up to `last_frame`.
     pub digest: HistoryDigest,
 }
 
 impl SegmentHead {
-    /// The head as bytes. The name has been held against [`NAME_BYTES_MAX`].
+    /// Encodes the header. The name must not be longer than [`NAME_BYTES_MAX`].
     pub fn encode(&self) -> [u8; HEAD_BYTES] {
         let mut bytes = [0; HEAD_BYTES];
         let flags = u32::from(self.last_frame.is_some()) | u32::from(self.whole.is_some()) << 1;
@@ -83,13 +83,12 @@ impl SegmentHead {
         bytes
     }
 
-    /// The end of the history that the segment goes on with.
+    /// Returns the end of the history before this segment.
     pub fn chain(&self) -> Chain {
         Chain { whole: self.whole, last_frame: self.last_frame, digest: self.digest, open: None }
     }
 
-    /// The head at the start of a segment; None if it does not stand there whole and in this
-    /// format.
+    /// Decodes the header of a segment, or returns `None` if it is incomplete, damaged or in another format.
     pub fn decode(bytes: &[u8]) -> Option<SegmentHead> {
         let bytes = bytes.first_chunk::<HEAD_BYTES>()?;
         let u64_at = |at: usize| {
@@ -130,12 +129,12 @@ pub struct IndexEntry {
 /// What is known of a segment's frames without reading them.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq, Eq, Default)]
 pub struct Summary {
-    /// Readers that start at or after this SCN, and not after a later segment's, begin here. None:
-    /// no transaction begins or ends in the segment.
+    /// A reader starts in this segment if its SCN is at least this one, and below the floor of every later
+    /// segment. It is `None` if no transaction begins or ends in the segment.
     pub floor: Option<Scn>,
-    /// Transactions whose last frame is here.
+    /// The number of transactions whose last frame is in this segment.
     pub transactions: u64,
-    /// Rising.
+    /// The sparse index, in ascending order.
     pub index: Vec<IndexEntry>,
 }
 
@@ -145,20 +144,20 @@ pub struct SegmentIndex {
     pub number: u64,
     /// Where the frames end.
     pub end: u64,
-    /// Frames here name catalog entries below this only.
+    /// The segment's frames refer only to catalog ids below this number.
     pub catalog_entries: u32,
-    /// The history's end as it was there.
+    /// The end of the history at the end of this segment.
     pub chain: Chain,
     pub summary: Summary,
 }
 
-/// Whose buffer a directory holds.
+/// The meta file, which names the instance that the buffer belongs to.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq, Eq)]
 pub struct Meta {
     pub instance: String,
 }
 
-/// Archives of this module's kinds are read from files, at any alignment.
+/// Deserializes an rkyv archive from bytes with any alignment.
 pub fn read_archive<T>(bytes: &[u8]) -> Option<T>
 where
     T: Archive,

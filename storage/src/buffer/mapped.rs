@@ -1,4 +1,5 @@
-//! The buffer as the actors see it: its ring, its appender and its catalog.
+//! Implements the actors' `EventBuffer` port on memory-mapped files, by combining the ring of segments, the
+//! appender and the catalog.
 
 pub(super) mod open;
 
@@ -23,22 +24,22 @@ use crate::data::files::{sync_directory_of, write_atomically};
 use crate::data::records;
 use crate::data::room::with_room;
 
-/// Of what other nodes sent.
+/// The advice in errors about frames that other nodes sent.
 const COPIED_AGAIN: &str = "the transaction will be copied again";
 
-/// How far the disk has everything.
+/// How far the buffer has been synced to disk.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Synced {
     /// Every segment before this one is on disk, index file included.
     pub segment: u64,
-    /// This segment is on disk up to here.
+    /// That segment is on disk up to this offset.
     pub offset: u64,
 }
 
-/// The event buffer of one instance, in mapped files. See the [module](super) for the layout.
+/// The event buffer of one instance, in memory-mapped files. See the [module](super) for the layout.
 ///
-/// After a panic while appending, nobody knows what the appender had done: whoever appends next panics too, until
-/// the process is started anew and reads the files back. Meanwhile another node of the site captures.
+/// After a panic during an append, the appender's state is unknown. Every later append panics too, until the
+/// process restarts and recovers from the files. Another node of the site captures in the meantime.
 pub struct MmapBuffer {
     pub(super) ring: Arc<Ring>,
     pub(super) appender: Arc<Mutex<Appender>>,
@@ -53,13 +54,13 @@ impl Drop for MmapBuffer {
 }
 
 impl MmapBuffer {
-    /// Gives up the oldest history, for what a full disk does not take; whether there was any that may go.
+    /// Evicts the oldest history to free space on a full disk. Returns whether anything could be evicted.
     pub fn make_room(&self) -> bool {
         self.appender.lock().is_ok_and(|appender| self.ring.reclaim_oldest(appender.needed_from()))
     }
 
-    /// The ring with everything that was appended. What fails is told to whoever appends or publishes next, and after a panic
-    /// what waited is read from the source again.
+    /// Writes any buffered frames, and returns the ring. A failure is reported by the next append or publish.
+    /// After a panic, the buffered frames are read from the source again.
     fn shown(&self) -> &Ring {
         if self.ring.waits.load(Ordering::Acquire)
             && let Ok(mut appender) = self.appender.lock()
@@ -75,8 +76,8 @@ impl MmapBuffer {
             let all = self.ring.segments();
             all.iter().filter(|segment| segment.head.number >= synced.segment).cloned().collect()
         };
-        // Transactions are published whole, so once all of this is down, every index file written
-        // below speaks of transactions that are whole on disk.
+        // Transactions are published whole. Once all of this is synced, the index files below therefore
+        // describe only transactions that are complete on disk.
         let mut reached = Vec::with_capacity(segments.len());
         for segment in &segments {
             let end = segment.end();

@@ -1,18 +1,20 @@
-//! The event buffer of one instance on this node: a ring of mapped files.
+//! The event buffer of one instance on this node. It stores recent transactions as frames in a ring of
+//! memory-mapped segment files.
 //!
-//! | file | holds |
+//! | File | Contents |
 //! |---|---|
-//! | `meta` | whose buffer this is |
-//! | `catalog` | the schema history, append only |
-//! | `segment-N.weft` | frames, back to back; `N` rises by one |
-//! | `segment-N.index` | the summary of a full segment, written once its frames are on disk |
+//! | `meta` | The instance that the buffer belongs to. |
+//! | `catalog` | The schema history, which is append-only. |
+//! | `segment-N.weft` | Consecutive frames. `N` increases by one for each segment. |
+//! | `segment-N.index` | The summary of a full segment, written once its frames are on disk. |
 //!
-//! One appender and any number of readers do not wait for each other: the appender writes frames to the file,
-//! small ones together as soon as somebody looks, and then publishes the segment's new end; a reader looks at nothing
-//! behind it in the map. What nobody saw before a crash is read from the source again. Parts of a
-//! large transaction are published with their last one. Frames are handed out as slices of the
-//! mapping, which keep their segment mapped (and, once reclaimed, its disk space taken) while they
-//! live; whoever holds frames holds them under a byte budget.
+//! One appender and any number of readers work without waiting for each other. The appender writes frames to
+//! the file and then publishes the segment's new end, and readers never look past that end. Small frames are
+//! buffered until a reader needs them, and the parts of a large transaction are published with the last one.
+//! After a crash, unpublished frames are read from the source again.
+//!
+//! Readers get frames as slices of the mapping. A slice keeps its segment mapped, and keeps its disk space
+//! allocated even after eviction, so callers must limit the bytes that they hold.
 
 mod appender;
 mod catalog;

@@ -1,4 +1,4 @@
-//! Reads published frames in order, beside the appender.
+//! Reads the published frames of an event buffer in order, concurrently with the appender.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
@@ -14,24 +14,24 @@ use super::segment::Segment;
 /// A reader with a position of its own.
 pub struct MmapReader {
     ring: Arc<Ring>,
-    /// Asked at the end of what is written.
+    /// The reader asks the appender for buffered frames when it reaches the published end.
     appender: Arc<Mutex<Appender>>,
-    /// What the reader has: everything up to here.
+    /// The reader has everything up to this SCN.
     after: Scn,
-    /// Where it looks next; None until something is published.
+    /// The segment and offset of the next frame, or `None` until something is published.
     at: Option<(Arc<Segment>, u64)>,
     /// The first frame after its start is not found yet.
     seeking: bool,
-    /// The end of the buffer when it was made.
+    /// The buffer's newest SCN when the reader was created.
     backlog_to: Option<Scn>,
 }
 
 impl MmapReader {
-    /// A reader of the frames after `after`. An SCN inside of a transaction asks for that
-    /// transaction again, whole.
+    /// Creates a reader of the frames after `after`. An SCN inside a transaction requests that whole
+    /// transaction again.
     ///
     /// # Errors
-    /// `TooOld`.
+    /// Returns `TooOld` if those frames were evicted.
     pub fn new(
         ring: Arc<Ring>,
         appender: Arc<Mutex<Appender>>,
@@ -42,7 +42,8 @@ impl MmapReader {
         Ok(MmapReader { ring, appender, after, at, seeking: true, backlog_to })
     }
 
-    /// Has the appender write what waits; whether there was something. One that is busy appends, and will tell of it.
+    /// Makes the appender write its buffered frames, and returns whether there were any. A busy appender is
+    /// not waited for, because readers are notified after its append.
     fn sees_more(&self) -> bool {
         self.ring.waits.load(Ordering::Acquire)
             && self.appender.try_lock().is_ok_and(|mut appender| appender.write_waiting(&self.ring).is_ok())
@@ -54,8 +55,9 @@ impl MmapReader {
         scn < self.after.transaction() || (scn == self.after.transaction() && self.after.row == 0)
     }
 
-    /// The frame here. Frames that nobody in this process has seen yet are checked whole. So is the reader's backlog: it may
-    /// come from the disk by now, and whoever was sent a damaged frame asks for it again by a new reader.
+    /// Returns the prefix of the frame at `at`, and verifies the frame if this process has not seen it yet.
+    /// The reader's backlog is verified too, because it may now come from the disk, and a receiver of a
+    /// damaged frame asks for it again with a new reader.
     fn check(&self, segment: &Segment, at: u64, end: u64) -> Result<FramePrefix, FrameError> {
         let bytes = segment.published(at, end);
         let prefix = frame::peek(bytes)?;
@@ -71,8 +73,8 @@ impl MmapReader {
         Ok(prefix)
     }
 
-    /// A damaged frame makes a hole. What is before it can lead no reader further, so it goes, and
-    /// readers there are served from the source instead.
+    /// A damaged frame leaves a gap that no reader can pass. It is evicted with everything before it, and
+    /// those readers are served from the source instead.
     fn report_damage(&self, segment: &Segment, at: u64, error: &FrameError) -> BufferError {
         let path = segment.path.display();
         tracing::error!(%path, at, %error, "a transaction in the event buffer is damaged; the buffer discards it and all older transactions");

@@ -1,10 +1,11 @@
-//! Finds the longest sound history among the segments that a crash left.
+//! Crash recovery of the event buffer. It finds the longest valid history among the segments on disk, and
+//! deletes the rest.
 //!
-//! A segment with an index file was put on disk whole and is believed (each of its frames is still
-//! checked when it is first read). The ones behind are read frame by frame. Damage costs the
-//! shorter side: among the segments on disk everything up to the damage goes, since a reader before
-//! it could not pass; behind them everything from the damage on goes, and the source is read again
-//! from there.
+//! A segment with an index file was synced completely and is trusted, although each frame is still verified
+//! when it is first read. Later segments are read frame by frame.
+//!
+//! Damage in a synced segment discards everything up to the damage, because no reader could pass it. Damage
+//! in a later segment discards everything from the damage on, which is then read from the source again.
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
@@ -21,21 +22,21 @@ use super::layout::{DATA_AT, INDEX_KIND, SegmentIndex, read_archive};
 use super::segment::{Notes, Segment, write_zeros};
 use crate::data::records::RecordReader;
 
-/// What was found.
+/// The result of recovery.
 pub struct Recovered {
     pub chain: Chain,
-    /// Oldest first, published.
+    /// The published segments, oldest first.
     pub segments: Vec<Arc<Segment>>,
-    /// So many of them, from the oldest on, are on disk with their index files.
+    /// How many of the oldest segments are synced and have index files.
     pub on_disk: u64,
     pub cut_bytes: u64,
     pub dropped_segments: u64,
 }
 
-/// Reads the segments of `directory` back and deletes what does not belong to the history kept.
+/// Recovers the segments in `directory`, and deletes those that are not part of the recovered history.
 ///
 /// # Errors
-/// Those of the file system.
+/// A file operation failed.
 pub fn recover(directory: &Path, instance: &str, catalog_entries: u32) -> io::Result<Recovered> {
     let mut recovery = Recovery {
         directory,
@@ -61,21 +62,21 @@ pub fn recover(directory: &Path, instance: &str, catalog_entries: u32) -> io::Re
     Ok(Recovered { chain, segments, on_disk, cut_bytes, dropped_segments })
 }
 
-/// A segment of the history kept.
+/// A segment of the recovered history.
 struct RecoveredSegment {
     segment: Segment,
     /// Where its frames end.
     end: u64,
-    /// It was believed for its index file.
+    /// It was trusted because of its index file.
     indexed: bool,
 }
 
-/// What a segment is worth behind the ones kept so far.
+/// Whether a segment continues the history that has been recovered so far.
 enum Admitted {
     Sound(RecoveredSegment),
-    /// Sound up to its `end`.
+    /// It is valid only up to its `end`.
     Torn(RecoveredSegment),
-    /// Not a segment of this buffer, or it does not go on where the others end.
+    /// It belongs to another buffer, or does not continue the previous segment.
     Refused,
 }
 
@@ -83,7 +84,7 @@ struct Recovery<'a> {
     directory: &'a Path,
     instance: &'a str,
     catalog_entries: u32,
-    /// The end of the history kept so far.
+    /// The end of the history that has been recovered so far.
     chain: Chain,
     kept: Vec<RecoveredSegment>,
     dropped_segments: u64,
@@ -92,7 +93,7 @@ struct Recovery<'a> {
 impl Recovery<'_> {
     fn load(&mut self) -> io::Result<()> {
         let mut found = list(self.directory)?;
-        // The newest is read whatever its index file says: it will be appended to.
+        // The newest segment is always read, even if it has an index file, because it will be appended to.
         if let Some(mut newest) = found.last_entry() {
             newest.insert(None);
         }
@@ -164,7 +165,7 @@ impl Recovery<'_> {
         Admitted::Sound(RecoveredSegment { segment, end: index.end, indexed: true })
     }
 
-    /// Reads a segment frame by frame, up to where none follows.
+    /// Reads a segment frame by frame, until no valid frame follows.
     fn read(&mut self, mut segment: Segment) -> Admitted {
         let number = segment.head.number;
         let mut offset = DATA_AT;
@@ -199,7 +200,8 @@ impl Recovery<'_> {
             offset += prefix.frame_bytes as u64;
         }
         if offset == DATA_AT {
-            // Left empty by a frame that was taken back or did not fit: the next one begins anew.
+            // The segment is empty because a frame was rolled back or did not fit. The next frame starts a
+            // transaction.
             segment.notes_mut().summary.floor = segment.head.whole;
         }
         let kept = RecoveredSegment { segment, end: offset, indexed: false };
@@ -211,7 +213,7 @@ impl Recovery<'_> {
         if prefix.begins() {
             segment.notes_mut().summary.floor = segment.head.whole;
         } else if self.kept.is_empty() {
-            // The parts before it were reclaimed; the rest must still be skipped.
+            // The earlier parts were evicted, and the remaining ones must still be skipped.
             self.chain.open = Some(OpenTransaction {
                 scn: prefix.scn.transaction(),
                 next_part: None,
@@ -222,8 +224,8 @@ impl Recovery<'_> {
         }
     }
 
-    /// The catalog has every entry that the frame names. A crash of the machine can keep frames and
-    /// lose entries.
+    /// Returns whether the catalog has every entry that the frame refers to. A machine crash can preserve
+    /// frames and lose entries.
     fn knows(&self, transaction: &Transaction) -> bool {
         let known = |id: weft_core::catalog::CatalogId| id.0 < self.catalog_entries;
         transaction.rows().is_none_or(|rows| {
@@ -231,7 +233,7 @@ impl Recovery<'_> {
         })
     }
 
-    /// Cuts off what is not a whole transaction at the end; how many bytes.
+    /// Discards an incomplete transaction at the end, and returns how many bytes were discarded.
     fn cut(&mut self) -> io::Result<u64> {
         let mut cut_bytes = 0;
         if let Some(open) = self.chain.take_back() {
@@ -248,27 +250,27 @@ impl Recovery<'_> {
             }
         }
         if let Some(kept) = self.kept.last_mut() {
-            // It is written on, and what the file says would be too little then.
+            // The segment will be appended to, which makes its index file stale.
             remove_if_there(&kept.segment.index_path())?;
             cut_bytes += wipe(kept)?;
             let mut notes = kept.segment.notes_mut();
             notes.summary.index.retain(|entry| entry.offset < kept.end);
             if kept.end == DATA_AT {
-                // The next frame begins a transaction, whatever stood here before.
+                // The next frame starts a transaction, whatever the segment held before.
                 notes.summary.floor = self.chain.whole;
                 (self.chain.last_frame, self.chain.digest) =
                     (kept.segment.head.last_frame, kept.segment.head.digest);
             }
         }
         if self.chain.last_frame.is_none() {
-            // Nothing was ever whole: the history may still be given another beginning.
+            // No transaction was ever complete, so the history may still be given another start.
             self.drop_kept()?;
         }
         Ok(cut_bytes)
     }
 
-    /// Reads the newest segment frame by frame if it was only believed so far: a segment that is written on
-    /// cannot be evicted when damage shows. Whether it had to.
+    /// Reads the newest segment frame by frame if it was only trusted so far, and returns whether it did. The
+    /// segment that is being written cannot be evicted if damage is found later.
     fn read_newest_after_all(&mut self) -> io::Result<bool> {
         let Some(newest) = self.kept.pop_if(|kept| kept.indexed) else { return Ok(false) };
         let number = newest.segment.head.number;
@@ -281,10 +283,10 @@ impl Recovery<'_> {
         Ok(true)
     }
 
-    /// Deletes a segment. One that stayed could be taken for part of the history later on.
+    /// Deletes a segment, so that a later recovery cannot mistake it for part of the history.
     fn drop(&mut self, number: u64) -> io::Result<()> {
         let path = self.directory.join(Segment::file_name(number));
-        // There may be hundreds; what is lost by them is told once.
+        // There may be hundreds of these, so the loss is logged as a warning only once, elsewhere.
         tracing::info!(path = %path.display(), "deleted an event buffer segment that is not part of the recovered history");
         self.dropped_segments += 1;
         remove_if_there(&path.with_extension("index"))?;
@@ -307,8 +309,8 @@ fn remove_if_there(path: &Path) -> io::Result<()> {
     }
 }
 
-/// The frame at `offset`: None where none follows (zeros, or too little room for one), `Some(None)`
-/// where there is something else than a sound frame.
+/// Reads the frame at `offset`. Returns `None` if there are only zeros or too little space, and `Some(None)`
+/// if the bytes are not a valid frame.
 fn frame_at(file: &[u8], offset: u64) -> Option<Option<(FramePrefix, Transaction)>> {
     let rest = file.get(offset as usize..)?;
     let prefix = rest.get(..PREFIX_BYTES)?;
@@ -323,12 +325,12 @@ fn frame_at(file: &[u8], offset: u64) -> Option<Option<(FramePrefix, Transaction
     Some(sound())
 }
 
-/// Zeros what is not zero behind the frames, so that old ones cannot come back behind new ones; how many bytes that
-/// were. Most of a segment has never been written.
+/// Zeros the bytes after the last frame, so that old frames cannot reappear after new ones. Returns how many
+/// bytes were overwritten. Most of a segment has never been written.
 fn wipe(kept: &mut RecoveredSegment) -> io::Result<u64> {
     const ZEROS: [u8; 4096] = [0; 4096];
     let tail = &kept.segment.exclusive()[kept.end as usize..];
-    // By pages first: a comparison of whole pages takes many bytes at a time.
+    // Compare whole pages first, which is much faster than single bytes.
     let is_zero = |page: &&[u8]| **page == ZEROS[..page.len()];
     let zeros: usize = tail.rchunks(ZEROS.len()).take_while(is_zero).map(<[u8]>::len).sum();
     let within = &tail[..tail.len() - zeros];
@@ -340,8 +342,8 @@ fn wipe(kept: &mut RecoveredSegment) -> io::Result<u64> {
     Ok(used)
 }
 
-/// The segments' numbers with their index files, where those are sound. Index files without a
-/// segment are deleted.
+/// Returns the segments' numbers, each with its index if that is valid. Index files without a segment are
+/// deleted.
 fn list(directory: &Path) -> io::Result<BTreeMap<u64, Option<SegmentIndex>>> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(directory)? {

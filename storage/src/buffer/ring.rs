@@ -1,4 +1,5 @@
-//! The list of segments, oldest first.
+//! The list of an event buffer's segments, oldest first. It finds the segment in which a reader starts, and
+//! evicts old segments to stay within the disk budget.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -20,9 +21,10 @@ use crate::data::trouble::Trouble;
 pub struct BufferOptions {
     /// Full name of the instance, at most 400 bytes.
     pub instance: String,
-    /// Bytes that all segments together may take; overdrawn only by one large transaction, or until a checkpoint is saved.
+    /// The limit on all segments together in bytes. It is exceeded only for one large transaction, or until a
+    /// checkpoint is saved.
     pub budget_bytes: u64,
-    /// Bytes of a segment; a frame that is longer gets one of its own. At least 4096.
+    /// The size of a segment in bytes, at least 4096. A larger frame gets a segment of its own.
     pub segment_bytes: u64,
 }
 
@@ -30,18 +32,18 @@ pub struct BufferOptions {
 pub struct Ring {
     pub directory: PathBuf,
     pub options: BufferOptions,
-    /// Oldest first, numbers without gaps. The last one is the appender's and is never taken out
-    /// by others. Held for moments only, never over a disk operation.
+    /// The segments, oldest first and numbered without gaps. Only the appender may remove the last one. The
+    /// lock is held briefly, and never during disk I/O.
     pub segments: RwLock<VecDeque<Arc<Segment>>>,
     pub newest: RwLock<Option<Scn>>,
-    /// Frames behind it are not evicted; None: nobody has asked for that.
+    /// If set, the frames after this SCN are not evicted.
     pub kept_after: RwLock<Option<Scn>>,
     /// The appender has frames that readers cannot see yet.
     pub waits: AtomicBool,
 }
 
-/// Whether a reader that has everything up to `after` finds the rest where readers may start at
-/// `floor`. An SCN inside of a transaction asks for that transaction again.
+/// Returns whether a reader that has everything up to `after` can start in a segment with this `floor`. An
+/// SCN inside a transaction requests that transaction again.
 fn serves(floor: Scn, after: Scn) -> bool {
     if after.row == 0 { floor <= after } else { floor < after.transaction() }
 }
@@ -84,10 +86,10 @@ impl Ring {
         segments.get(usize::try_from(number.checked_sub(first)?).ok()?).cloned()
     }
 
-    /// Where a reader starts that has everything up to `after`; None while nothing is published.
+    /// Returns where a reader that has everything up to `after` starts, or `None` while nothing is published.
     ///
     /// # Errors
-    /// `TooOld`.
+    /// Returns `TooOld` if that position was evicted.
     pub fn start(&self, after: Scn) -> Result<Option<(Arc<Segment>, u64)>, BufferError> {
         let found = {
             let segments = self.segments();
@@ -116,14 +118,14 @@ impl Ring {
         self.segments.write().expect("nothing panics while it holds the list").push_back(segment);
     }
 
-    /// Number of the oldest segment that a reader of what is kept needs.
+    /// Returns the number of the oldest segment that is needed to read the retained frames.
     fn kept_from(&self) -> u64 {
         let after = *self.kept_after.read().expect("nothing panics while it holds the SCN");
         let Some(after) = after.filter(|after| Some(*after) < self.newest()) else { return u64::MAX };
         self.start(after).ok().flatten().map_or(0, |(segment, _)| segment.head.number)
     }
 
-    /// Whether the full segments that are kept take half of all, or more.
+    /// Returns whether the retained full segments take at least half of the buffer.
     pub fn is_mostly_kept(&self) -> bool {
         let (from, all_bytes) = (self.kept_from(), self.file_bytes());
         let segments = self.segments();
@@ -132,21 +134,21 @@ impl Ring {
         kept_bytes > 0 && 2 * kept_bytes >= all_bytes
     }
 
-    /// Evicts segments below `limit` until so many bytes more are within the budget, as far as they may go.
+    /// Evicts segments below `limit` until `more_bytes` fit into the budget, or no more can be evicted.
     pub fn fit_budget(&self, more_bytes: u64, limit: u64) {
         while self.file_bytes() + more_bytes > self.options.budget_bytes && self.reclaim_oldest(limit) {}
     }
 
-    /// Evicts the oldest segment, and those behind it that are of no use without it, if its number
-    /// is below `limit` and it is not kept; whether one went.
+    /// Evicts the oldest segment if it is below `limit` and not retained, together with later ones that are
+    /// useless without it. Returns whether any was evicted.
     pub fn reclaim_oldest(&self, limit: u64) -> bool {
         let limit = limit.min(self.kept_from());
         let oldest = self.segments().front().map(|segment| segment.head.number);
         oldest.is_some_and(|number| number < limit && self.drop_through(number, limit))
     }
 
-    /// Evicts all segments up to `number`, and those behind them in which no reader can start, but
-    /// none from `limit` on; whether any went.
+    /// Evicts all segments up to `number`, and the following ones in which no reader can start, but none from
+    /// `limit` on. Returns whether any was evicted.
     pub fn drop_through(&self, number: u64, limit: u64) -> bool {
         let mut dropped = Vec::new();
         {
@@ -172,7 +174,8 @@ impl Ring {
         dropped.iter().rev().for_each(|segment| delete(segment));
     }
 
-    /// Digest of the history up to the transaction at `scn`, if that is held or the last before what is.
+    /// Returns the digest of the history up to the transaction at `scn`, if that transaction is in the buffer
+    /// or directly precedes it.
     pub fn digest(&self, scn: Scn) -> Option<HistoryDigest> {
         let begins_behind =
             |segment: &Arc<Segment>| segment.head.last_frame.is_some_and(|last| last.transaction() > scn);
@@ -193,7 +196,7 @@ impl Ring {
         None
     }
 
-    /// Deletes all segments behind `number`: the unpublished ones of a transaction taken back.
+    /// Deletes all segments after `number`, which hold the unpublished parts of a rolled-back transaction.
     pub fn drop_after(&self, number: u64) {
         let mut dropped = Vec::new();
         {
@@ -207,8 +210,8 @@ impl Ring {
     }
 }
 
-/// Deletes a segment's files. Failing costs space only, and the next start deletes what is left
-/// before the first gap.
+/// Deletes a segment's files. A failure only wastes space, and the next start deletes whatever precedes the
+/// first gap.
 pub fn delete(segment: &Segment) {
     for path in [segment.path.clone(), segment.index_path()] {
         match fs::remove_file(&path) {

@@ -1,4 +1,5 @@
-//! One mapped file of frames.
+//! One segment of the event buffer. It is a preallocated file of frames, which readers access through a
+//! memory map and the appender writes through the file.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -15,30 +16,30 @@ use super::chain::{Chain, Completed};
 use super::layout::{DATA_AT, IndexEntry, SegmentHead, Summary};
 use crate::data::files::unfinished_name;
 
-/// One index entry for every so many bytes of frames.
+/// The sparse index has one entry for this many bytes of frames.
 const INDEX_EVERY_BYTES: u64 = 64 << 10;
 /// Set in [`Segment::end`] once no frame will be added.
 const SEALED: u64 = 1 << 63;
 
-/// A mapped file of frames. The appender writes behind the published end, by its [`SegmentWriter`], readers read the
-/// map before it; the published end only grows, and bytes before it never change.
+/// A memory-mapped file of frames. The appender writes after the published end with a [`SegmentWriter`], and
+/// readers read before it. The published end only grows, and the bytes before it never change.
 pub struct Segment {
     pub head: SegmentHead,
     pub path: PathBuf,
-    /// For reading only: a write to it that finds no room would kill the process.
+    /// The map is read-only, because writing through it on a full disk would kill the process.
     map: MmapRaw,
-    /// Where published frames end; [`SEALED`] on top.
+    /// The end of the published frames, combined with the [`SEALED`] flag.
     end: AtomicU64,
-    /// Frames before this offset are known to be sound.
+    /// Frames before this offset are known to be valid.
     verified: AtomicU64,
     notes: RwLock<Notes>,
 }
 
-/// What is known of the frames.
+/// The in-memory metadata of a segment's frames.
 #[derive(Debug, Clone, Default)]
 pub struct Notes {
     pub summary: Summary,
-    /// The history's end where the segment is full; means nothing before.
+    /// The end of the history at the segment's end. It is meaningful only once the segment is full.
     pub chain_at_end: Chain,
 }
 
@@ -66,11 +67,11 @@ impl Segment {
         self.path.with_extension("index")
     }
 
-    /// Creates the file with all of its disk space: what does not fit shows here, but where a file system copies what
-    /// is written again.
+    /// Creates the file and allocates all of its disk space. A full disk is therefore detected now, except on
+    /// a copy-on-write file system.
     ///
     /// # Errors
-    /// Those of the file system; nothing is left behind then.
+    /// A file operation failed. No file is left behind.
     pub fn create(directory: &Path, head: SegmentHead) -> io::Result<Segment> {
         let path = directory.join(Segment::file_name(head.number));
         let unfinished = unfinished_name(&path);
@@ -79,7 +80,7 @@ impl Segment {
             .and_then(|file| fs::rename(&unfinished, &path).map(|()| file))
             .and_then(|file| Segment::map(&file, path, head));
         if made.is_err() {
-            // Only its space matters; the error to tell is the first.
+            // The file only wastes space, and the first error is the one to report.
             let _ = fs::remove_file(&unfinished);
         }
         made
@@ -90,7 +91,7 @@ impl Segment {
         let allocated = rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, head.file_bytes);
         match allocated {
             Ok(()) => {}
-            // Not every file system can without writing.
+            // Not every file system supports allocation without writing.
             Err(rustix::io::Errno::OPNOTSUPP) => write_zeros(&file, 0, head.file_bytes)?,
             Err(error) => return Err(error.into()),
         }
@@ -98,13 +99,13 @@ impl Segment {
         Ok(file)
     }
 
-    /// Opens an existing file; None if its head does not stand there whole, or names another
-    /// segment or length.
+    /// Opens an existing file. Returns `None` if its header is invalid, or has another segment number or
+    /// length.
     ///
     /// # Errors
-    /// Those of the file system.
+    /// A file operation failed.
     pub fn open(path: &Path, number: u64) -> io::Result<Option<Segment>> {
-        // Also to write: the kernel puts nothing on disk for a map of a file that is open for reading only.
+        // Open it for writing too, because the kernel does not sync a map of a read-only file.
         let file = OpenOptions::new().read(true).write(true).open(path)?;
         let file_bytes = file.metadata()?.len();
         let mut head = [0; DATA_AT as usize];
@@ -132,13 +133,13 @@ impl Segment {
         Ok(Segment { head, path, map, end, verified, notes })
     }
 
-    /// The published end. What it covers is seen whole by whoever has read it.
+    /// Returns the published end. All bytes before it are visible to the caller.
     pub fn end(&self) -> SegmentEnd {
         let end = self.end.load(Ordering::Acquire);
         SegmentEnd { offset: end & !SEALED, sealed: end & SEALED != 0 }
     }
 
-    /// Shows readers everything up to `offset`, and whether more can come.
+    /// Makes everything up to `offset` visible to readers. `sealed` means that nothing will follow.
     pub fn publish(&self, offset: u64, sealed: bool) {
         let before = self.end();
         assert!(before.offset <= offset && offset <= self.head.file_bytes && (sealed || !before.sealed));
@@ -168,17 +169,17 @@ impl Segment {
         unsafe { std::slice::from_raw_parts(self.map.as_ptr(), self.map.len()) }
     }
 
-    /// Puts the file's bytes from `from` to `to` on disk. Waits for it.
+    /// Syncs the bytes from `from` to `to` to disk, and waits for that.
     pub fn flush(&self, from: u64, to: u64) -> io::Result<()> {
         self.map.flush_range(from as usize, (to - from) as usize)
     }
 
-    /// Frames that this process neither wrote nor checked are behind this offset.
+    /// Returns the offset from which frames were neither written nor verified by this process.
     pub fn verified(&self) -> u64 {
         self.verified.load(Ordering::Relaxed)
     }
 
-    /// States up to where frames are known to be sound; `DATA_AT` if none is.
+    /// Sets the offset up to which frames are known to be valid. It is `DATA_AT` if none is.
     pub fn set_verified(&self, offset: u64) {
         self.verified.store(offset, Ordering::Relaxed);
     }
@@ -202,7 +203,7 @@ impl Segment {
         self.notes().summary.floor
     }
 
-    /// A transaction became whole whose first frame lies here.
+    /// Records a completed transaction whose first frame is in this segment.
     pub fn note_begun(&self, done: &Completed) {
         let mut notes = self.notes_mut();
         let summary = &mut notes.summary;
@@ -215,14 +216,14 @@ impl Segment {
         }
     }
 
-    /// A transaction became whole whose last frame lies here.
+    /// Records a completed transaction whose last frame is in this segment.
     pub fn note_completed(&self, done: &Completed) {
         let mut notes = self.notes_mut();
         notes.summary.transactions += 1;
         notes.summary.floor.get_or_insert(done.scn);
     }
 
-    /// Where to begin to look for the first frame after `scn`.
+    /// Returns the offset at which to start searching for the first frame after `scn`.
     pub fn look_from(&self, scn: Scn) -> u64 {
         let notes = self.notes();
         let index = &notes.summary.index;
@@ -231,34 +232,35 @@ impl Segment {
     }
 }
 
-/// The writing end of a segment; one at a time.
+/// The writer of a segment. There is one at a time.
 ///
-/// By the file and not by the map: a full disk is then an error, on whatever file system. Some take new space for
-/// what is written again, though all of the file's was taken before.
+/// It writes through the file and not the map, so that a full disk is an error on any file system.
+/// Copy-on-write file systems need new space for a write even if the file was preallocated.
 pub struct SegmentWriter {
     pub segment: Arc<Segment>,
     file: File,
-    /// Behind this offset there are zeros, whatever failed.
+    /// Everything after this offset is zero, even after a failed write.
     touched: u64,
 }
 
 impl SegmentWriter {
-    /// Of a segment whose file has zeros behind `end`.
+    /// Opens a segment whose file has only zeros after `end`.
     ///
     /// # Errors
-    /// Those of the file system.
+    /// The file cannot be opened.
     pub fn open(segment: &Arc<Segment>, end: u64) -> io::Result<SegmentWriter> {
         let file = OpenOptions::new().write(true).open(&segment.path)?;
         Ok(SegmentWriter { segment: Arc::clone(segment), file, touched: end })
     }
 
-    /// Writes a frame behind all others. After an error it can be written again, or another one in its place.
+    /// Writes a frame after all others. After an error, the same frame or another one can be written in its
+    /// place.
     ///
     /// # Errors
-    /// Those of the file system: the disk is full.
+    /// The write failed, typically because the disk is full.
     ///
     /// # Panics
-    /// If it does not fit, or would change published bytes.
+    /// The frame does not fit, or would overwrite published bytes.
     pub fn write(&mut self, at: u64, frame: &[u8]) -> io::Result<()> {
         let (end, to) = (self.segment.end(), at + frame.len() as u64);
         let fits = to <= self.segment.head.file_bytes;
@@ -268,10 +270,10 @@ impl SegmentWriter {
         self.wipe(to)
     }
 
-    /// Wipes all from `from` on, so that no recovery takes it for frames.
+    /// Zeros everything from `from` on, so that recovery cannot mistake it for frames.
     ///
     /// # Errors
-    /// Those of the file system.
+    /// The write failed.
     pub fn wipe(&mut self, from: u64) -> io::Result<()> {
         assert!(self.segment.end().offset <= from, "published bytes stay");
         write_zeros(&self.file, from, self.touched)?;
@@ -280,7 +282,7 @@ impl SegmentWriter {
     }
 }
 
-/// A stretch of a segment that is lent out.
+/// A range of a segment that a reader holds.
 struct SharedBytes {
     segment: Arc<Segment>,
     from: u64,
@@ -305,7 +307,8 @@ pub fn write_zeros(file: &File, from: u64, to: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// A disk may have room left, and none for a whole segment.
+/// Adds the required space to a disk-full error, because the disk may have free space but not enough for a
+/// whole segment.
 fn with_need(error: io::Error, file_bytes: u64) -> io::Error {
     if !matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) {
         return error;

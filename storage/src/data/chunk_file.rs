@@ -1,8 +1,8 @@
-//! Chunks whose encoding belongs to others, on disk: a ledger checkpoint, or a copy that replaces what is held.
-//! Format 1 of both.
+//! Stores a sequence of opaque chunks in one file. It is used for ledger checkpoints, and for a copy from
+//! another node that replaces an instance's local history. Both have format 1.
 //!
-//! Records (see [`records`]), one a chunk, and one more at the end: `WEFTLEND` and the number of
-//! chunks as 8 little-endian bytes. Without it the file is not whole.
+//! The file has one [record](records) for each chunk. A final record has `WEFTLEND` and the number of chunks
+//! as 8 little-endian bytes. A file without it is incomplete.
 
 use std::fs::File;
 use std::io::{self, BufReader, Write};
@@ -14,16 +14,16 @@ use super::room::{MakeRoom, RoomMakingWriter};
 
 /// A ledger checkpoint.
 pub const LEDGER: FileKind = FileKind { magic: *b"WEFTLEDG", version: 1 };
-/// What takes the place of all that is held of an instance.
+/// A copy that replaces all local data of an instance.
 pub const REPLACEMENT: FileKind = FileKind { magic: *b"WEFTREPL", version: 1 };
 const END: [u8; 8] = *b"WEFTLEND";
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// Replaces the file at `path` by these chunks, each at most 1 GiB; durable when it returns.
-/// Only one chunk is in memory at a time. Waits for the disk.
+/// Atomically replaces the file at `path` with these chunks, each of at most 1 GiB, and syncs it. Only one
+/// chunk is in memory at a time.
 ///
 /// # Errors
-/// Those of the chunks and of the file system; the old file is then still there.
+/// A chunk or a file operation failed. The old file is then unchanged.
 pub fn save(
     path: &Path,
     kind: FileKind,
@@ -50,11 +50,11 @@ fn end_record(count: u64) -> [u8; 16] {
     end
 }
 
-/// The chunks of the file at `path`, in order; None if there is none. What was read
-/// counts only once the iterator has ended without an error.
+/// Returns the chunks of the file at `path` in order, or `None` if there is no file. The chunks are valid
+/// only if the iterator ends without an error.
 ///
 /// # Errors
-/// `Io`, `Kind`; from the iterator also `Torn`, for a file that is not whole too.
+/// Returns `Io` or `Kind`. The iterator also returns `Torn` for a damaged or incomplete file.
 pub fn load(path: &Path, kind: FileKind) -> Result<Option<Chunks>, RecordError> {
     let file = match File::open(path) {
         Ok(file) => file,
@@ -62,7 +62,7 @@ pub fn load(path: &Path, kind: FileKind) -> Result<Option<Chunks>, RecordError> 
         Err(error) => return Err(error.into()),
     };
     let mut records = RecordReader::new(BufReader::with_capacity(BUFFER_BYTES, file), kind)?;
-    // A head alone is not whole either: even an empty one has its end.
+    // A header alone is incomplete, because even a file without chunks has a final record.
     let ahead = Some(records.next().unwrap_or(Err(RecordError::Torn { at: records.whole_bytes() })));
     Ok(Some(Chunks { records, ahead, given: 0 }))
 }
@@ -70,7 +70,7 @@ pub fn load(path: &Path, kind: FileKind) -> Result<Option<Chunks>, RecordError> 
 /// Reads the chunks of a file.
 pub struct Chunks {
     records: RecordReader<BufReader<File>>,
-    /// One record ahead: the last one is no chunk.
+    /// The reader stays one record ahead, because the last record is not a chunk.
     ahead: Option<Result<Vec<u8>, RecordError>>,
     given: u64,
 }
@@ -118,8 +118,8 @@ mod tests {
         for cut in 0..whole.len() {
             fs::write(&path, &whole[..cut]).expect("writable");
             let torn = load_all(&path);
-            // Cut right behind the chunk that looks like the end it reads as whole, which no crash
-            // can leave: the file is only named once it is on disk.
+            // A file that is cut directly after the lookalike chunk reads as complete. No crash can leave
+            // that, because the file gets its name only after it is synced.
             let lookalike = 16 + 108 + 8 + 24;
             assert_eq!(torn.is_ok(), cut == lookalike, "cut at {cut}");
         }

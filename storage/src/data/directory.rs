@@ -14,7 +14,7 @@ use super::trouble::Trouble;
 /// treat such a file as damaged.
 const DIRECTORY_FORMAT: u16 = 2;
 
-/// Why a data directory cannot be used. Each is for a person to mend.
+/// Why a data directory cannot be used. An operator must fix each of these.
 #[derive(Debug, thiserror::Error)]
 pub enum DataError {
     #[error("data directory {path} cannot be used: {cause}; {}", fix(.cause))]
@@ -46,7 +46,8 @@ pub enum DataError {
     NotOurs { path: String },
 }
 
-/// As of all its files, but for what only the directory itself can be.
+/// Returns the remedy for an error. It is the same as for any file, except for problems with the directory's
+/// own path.
 fn fix(cause: &io::Error) -> &'static str {
     match cause.kind() {
         io::ErrorKind::AlreadyExists | io::ErrorKind::NotADirectory => {
@@ -80,10 +81,10 @@ struct Format {
 }
 
 impl DataDir {
-    /// Opens the directory of this node, or makes it; locks it for this process.
+    /// Opens or creates this node's data directory, and locks it for this process.
     ///
     /// # Errors
-    /// One line that says what is wrong, where, and how to mend it.
+    /// The error is one line that names the problem, the path and the remedy.
     pub fn open(path: &Path, node: &str, cluster: &str) -> Result<DataDir, DataError> {
         let shown = || path.display().to_string();
         let not_writable = |cause| DataError::NotWritable { path: shown(), cause };
@@ -126,7 +127,7 @@ impl DataDir {
         self.path.join("buffer").join(file_name(instance))
     }
 
-    /// Directory of the archive of its binlog.
+    /// Returns the directory of the instance's binlog archive.
     pub fn archive(&self, instance: &str) -> PathBuf {
         self.path.join("archive").join(file_name(instance))
     }
@@ -141,7 +142,8 @@ impl DataDir {
         self.path.join("binlogs").join(file_name(instance))
     }
 
-    /// Is there while what is held of the instance is void: what takes its place.
+    /// Returns the path of the copy that replaces the instance's local data. While that file exists, the
+    /// local data is invalid.
     pub fn copying(&self, instance: &str) -> PathBuf {
         self.path.join("copying").join(file_name(instance))
     }
@@ -161,22 +163,22 @@ impl DataDir {
         self.path.join("raft")
     }
 
-    /// A new spill file.
+    /// Creates a spill file.
     ///
     /// # Errors
-    /// Those of the file system.
+    /// The file cannot be created.
     pub fn spill(&self) -> io::Result<SpillFile> {
         SpillFile::create(&self.path.join("spill"))
     }
 }
 
-/// Whether something else is kept there, such as a person's home. It is not to be closed to others, nor filled with
-/// a node's files.
+/// Returns whether the directory holds something else, such as a user's home. Weft must not restrict its
+/// permissions or add files to it.
 fn is_of_others(path: &Path) -> io::Result<bool> {
     let names = fs::read_dir(path)?.map(|entry| Ok(entry?.file_name()));
     let names: Vec<OsString> = names.collect::<io::Result<_>>()?;
     let is_ours = names.iter().any(|name| name == "identity" || name == "lock");
-    // A disk of its own has some of these from the beginning.
+    // A freshly formatted disk already has some of these.
     let is_empty = names.iter().all(|name| name == "lost+found" || name.as_encoded_bytes().starts_with(b"."));
     Ok(!is_ours && !is_empty)
 }
@@ -185,7 +187,7 @@ fn lock_file(path: &Path) -> io::Result<File> {
     const ALL_BUT_THE_OWNER: u32 = 0o077;
     let lock =
         OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path.join("lock"))?;
-    // Rows are in it, and what the site agreed on, which may hold passwords.
+    // The directory contains rows and the site's shared state, which may include passwords.
     let is_open = fs::metadata(path)?.permissions().mode() & ALL_BUT_THE_OWNER != 0;
     if is_open && let Err(cause) = fs::set_permissions(path, Permissions::from_mode(0o700)) {
         let path = path.display();
@@ -205,7 +207,7 @@ fn read_identity(path: &Path) -> Result<Option<Identity>, DataError> {
         Err(cause) => return Err(DataError::NotWritable { path: shown(), cause }),
     };
     let damaged = |cause| DataError::Damaged { path: shown(), cause };
-    // First, as another release may say more.
+    // Read the format first, because another release may have more fields.
     let Format { format } = serde_json::from_slice(&text).map_err(damaged)?;
     if !(1..=DIRECTORY_FORMAT).contains(&format) {
         return Err(DataError::OtherRelease { path: shown(), format });
@@ -213,8 +215,8 @@ fn read_identity(path: &Path) -> Result<Option<Identity>, DataError> {
     serde_json::from_slice(&text).map(Some).map_err(damaged)
 }
 
-/// A name as one plain component of a path: other bytes than letters, digits, `_`, `-` and inner
-/// dots become `%` and two hex digits.
+/// Encodes a name as one safe path component. Bytes other than letters, digits, `_`, `-` and inner dots
+/// become `%` and two hexadecimal digits.
 fn file_name(name: &str) -> String {
     let mut safe = String::new();
     for (at, byte) in name.bytes().enumerate() {

@@ -1,25 +1,26 @@
-//! Writing files so that a crash leaves the old or the new one, never a mixture.
+//! Replaces files atomically, so that a crash leaves either the old or the new contents.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-/// Ending of files that are being written and may be deleted at any start.
+/// The extension of files that are being written. They may be deleted at any start.
 pub const UNFINISHED: &str = "unfinished";
 
-/// Replaces the file at `path` by `bytes`; durable when it returns.
+/// Atomically replaces the file at `path` with `bytes`, and syncs it.
 ///
 /// # Errors
-/// Those of the file system; the old file is then still there.
+/// A file operation failed. The old file is then still there.
 pub fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
     replace_with(path, |file| file.write_all(bytes))
 }
 
-/// Replaces the file at `path` by what `fill` writes; durable when it returns. One writer a path.
+/// Atomically replaces the file at `path` with what `fill` writes, and syncs it. Each path may have only one
+/// writer at a time.
 ///
 /// # Errors
-/// Those of `fill` and of the file system; the old file is then still there.
+/// `fill` or a file operation failed. The old file is then still there.
 pub fn replace_with(
     path: &Path,
     fill: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>,
@@ -31,14 +32,14 @@ pub fn replace_with(
         .and_then(|file| file.sync_all())
         .and_then(|()| fs::rename(&unfinished, path));
     if let Err(error) = written {
-        // What is left would only take space; the first error is the one to tell.
+        // The leftover file only wastes space, and the first error is the one to report.
         let _ = fs::remove_file(&unfinished);
         return Err(error);
     }
     sync_directory_of(path)
 }
 
-/// Where the next content of `path` is gathered.
+/// Returns the temporary path at which the next contents of `path` are written.
 pub fn unfinished_name(path: &Path) -> PathBuf {
     let mut name = OsString::from(path);
     name.push(".");
@@ -54,10 +55,10 @@ pub fn sync_directory_of(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Deletes the file at `path`, if there is one; durable when it returns.
+/// Deletes the file at `path` if it exists, and syncs its directory.
 ///
 /// # Errors
-/// Those of the file system.
+/// A file operation failed.
 pub fn remove_if_there(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Ok(()) => sync_directory_of(path),

@@ -1,8 +1,9 @@
-//! The binlog files that were captured last from an instance: when they were made, so that others of the
-//! same names are told from them. Losing this file costs only that.
+//! Stores the creation times of the binlog files that were most recently captured from an instance. They let
+//! Weft detect different files with the same names. Losing this file loses only that check.
 //!
-//! Records of 12 bytes, the newest file last: epoch, number, and seconds since 1970, each `u32`; and one of
-//! 4 bytes, the epoch whose server lost what was captured, if there is one.
+//! Each binlog file has a record of 12 bytes, with the newest last: its epoch, its number, and its creation
+//! time in seconds since 1970, each a `u32`. An optional record of 4 bytes has the epoch whose server lost
+//! captured transactions.
 
 use std::fs;
 use std::io;
@@ -15,10 +16,10 @@ use super::records::{self, FileKind, RecordReader};
 
 const KIND: FileKind = FileKind { magic: *b"WEFTBLOG", version: 1 };
 
-/// Reads the file at `path`. One that is not there or damaged is as good as an empty one.
+/// Reads the file at `path`. A missing or damaged file counts as empty.
 ///
 /// # Errors
-/// Those of the file system.
+/// The file cannot be read.
 pub fn load(path: &Path) -> io::Result<LogFiles> {
     match fs::read(path) {
         Ok(bytes) => Ok(decode(&bytes).unwrap_or_else(|| {
@@ -30,10 +31,10 @@ pub fn load(path: &Path) -> io::Result<LogFiles> {
     }
 }
 
-/// Replaces the file at `path`; durable when it returns.
+/// Atomically replaces the file at `path`, and syncs it.
 ///
 /// # Errors
-/// Those of the file system; the old file is then still there.
+/// A file operation failed. The old file is then still there.
 pub fn save(path: &Path, files: &LogFiles) -> io::Result<()> {
     let mut bytes = KIND.head().to_vec();
     for LogFile { epoch, log_index, made_s } in files.iter() {

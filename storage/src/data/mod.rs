@@ -1,20 +1,20 @@
-//! The node's data directory: who may use it, and the small files in it.
+//! A node's data directory: its lock and identity, and the formats of the small files in it.
 //!
-//! | path | holds |
+//! | Path | Contents |
 //! |---|---|
-//! | `lock` | locked while a process uses the directory |
-//! | `identity` | whose directory this is, JSON |
-//! | `buffer/INSTANCE/` | the event buffer of an instance |
-//! | `archive/INSTANCE/` | its binlog files, where they are kept, and what its accounts may read of them |
-//! | `ledger/INSTANCE` | the ledger's last checkpoint |
-//! | `stamps/INSTANCE` | times that were raised above the commit time |
-//! | `binlogs/INSTANCE` | which binlog files were captured last |
-//! | `copying/INSTANCE` | while it is there, all that is held of the instance is void, and this takes its place |
-//! | `watermarks` | how far each channel is, between its marks |
-//! | `raft` | what the nodes of the site agreed on |
-//! | `alerts` | which alerts are open, and who was told |
-//! | `history/` | the last day, for the console |
-//! | `spill/` | transactions too large for memory, while they are read |
+//! | `lock` | Locked while a process uses the directory. |
+//! | `identity` | The cluster and node that own the directory, as JSON. |
+//! | `buffer/INSTANCE/` | The instance's event buffer. |
+//! | `archive/INSTANCE/` | The instance's archived binlog files, if any, and which accounts may read them. |
+//! | `ledger/INSTANCE` | The ledger's last checkpoint. |
+//! | `stamps/INSTANCE` | The version times that were raised above the commit time. |
+//! | `binlogs/INSTANCE` | The most recently captured binlog files. |
+//! | `copying/INSTANCE` | A copy that replaces all local data of the instance. That data is invalid while this file exists. |
+//! | `watermarks` | The progress of each direction since its last mark. |
+//! | `raft` | The Raft log with the site's shared state. |
+//! | `alerts` | The open alerts, and who was notified. |
+//! | `history/` | The last day of history, for the console. |
+//! | `spill/` | Transactions that are too large for memory, while they are read. |
 
 pub mod chunk_file;
 mod directory;

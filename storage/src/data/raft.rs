@@ -1,4 +1,4 @@
-//! The log of the site's Raft group, in one redb file.
+//! Stores the Raft log of the site's group in one file of the embedded database redb.
 
 use std::io::ErrorKind;
 use std::ops::Range;
@@ -22,19 +22,19 @@ const CACHE_BYTES: usize = 4 << 20;
 
 type Open = Box<dyn Fn() -> Result<Database, DatabaseError> + Send + Sync>;
 
-/// The file, open for one process.
+/// The Raft log file, which only one process can have open.
 pub struct RaftFile {
     path: String,
     open: Open,
-    /// None: it was dropped after a failure, and could not be opened again yet.
+    /// This is `None` if the database was closed after a failure and could not be reopened yet.
     database: RwLock<Option<Database>>,
 }
 
 impl RaftFile {
-    /// Opens the file or makes it, and checks all of it.
+    /// Opens or creates the file, and checks its integrity.
     ///
     /// # Errors
-    /// It cannot be written, is damaged, or is not one of these.
+    /// The file cannot be written, is damaged, or is not a Raft log.
     pub fn open(path: &Path) -> Result<RaftFile, StoreError> {
         let file = path.to_owned();
         let open = move || Database::builder().set_cache_size(CACHE_BYTES).create(&file);
@@ -43,7 +43,7 @@ impl RaftFile {
 
     fn open_by(path: &Path, open: Open) -> Result<RaftFile, StoreError> {
         let path = path.display().to_string();
-        // redb panics at pages that make no sense.
+        // redb panics on corrupt pages.
         let opened = panic::catch_unwind(AssertUnwindSafe(|| RaftFile::open_checked(path.clone(), open)));
         opened.unwrap_or_else(|_| Err(damaged(&path, "its pages are corrupt")))
     }
@@ -67,8 +67,8 @@ impl RaftFile {
         }
     }
 
-    /// Does something with the database. Once a write has failed, redb refuses everything until the file is
-    /// opened anew: so it is, and the same is tried once more.
+    /// Runs `work` on the database. After a failed write, redb refuses everything until the file is reopened,
+    /// so on failure this reopens the file and tries once more.
     fn run<T>(&self, work: impl Fn(&Database) -> Result<T, redb::Error>) -> Result<T, StoreError> {
         let present = self.database.read().unwrap_or_else(PoisonError::into_inner);
         if let Some(Ok(done)) = present.as_ref().map(&work) {
@@ -76,14 +76,15 @@ impl RaftFile {
         }
         drop(present);
         let mut database = self.database.write().unwrap_or_else(PoisonError::into_inner);
-        // It holds the file's lock.
+        // Close the old handle first, because it holds the file's lock.
         *database = None;
         let anew = (self.open)().map_err(|cause| unusable(&self.path, cause))?;
         work(database.insert(anew)).map_err(|cause| unusable(&self.path, cause))
     }
 }
 
-/// What is wrong with the file, told from a disk that fails: what is on that is not to be deleted.
+/// Translates a redb error. A failing disk must not be reported as a damaged file, because the remedy for
+/// that is to delete it.
 fn unusable(path: &str, cause: impl Into<redb::Error>) -> StoreError {
     let cause = match cause.into() {
         redb::Error::DatabaseAlreadyOpen => {
@@ -94,7 +95,7 @@ fn unusable(path: &str, cause: impl Into<redb::Error>) -> StoreError {
         {
             cause.line()
         }
-        // It was told when it happened; the file is opened anew for each try.
+        // The original error was reported when it happened. The file is reopened for each retry.
         redb::Error::PreviousIo => {
             "an earlier write to the file failed; the node retries automatically".to_owned()
         }
@@ -281,7 +282,7 @@ mod tests {
         assert_eq!(RaftFile::open(&copy).expect("sound").value("committed"), Ok(Some(b"7".to_vec())));
     }
 
-    /// A few bytes that the disk lost, wherever they are.
+    /// The disk loses a few bytes at any position.
     #[test]
     fn damage_anywhere_is_refused_in_one_line_or_costs_nothing() {
         let directory = tempfile::tempdir().expect("a temporary directory");

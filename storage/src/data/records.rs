@@ -1,24 +1,24 @@
-//! Checked records, the common ground of this node's small files. Format 1.
+//! The format of checksummed records that the small files in the data directory share. This is format 1.
 //!
-//! A file begins with a head of 16 bytes:
+//! A file starts with a header of 16 bytes:
 //!
-//! | offset | bytes | field |
+//! | Offset | Bytes | Field |
 //! |---|---|---|
-//! | 0 | 8 | magic: what kind of file |
-//! | 8 | 2 | format version of the kind |
+//! | 0 | 8 | magic that identifies the kind of file |
+//! | 8 | 2 | format version of that kind |
 //! | 10 | 2 | 0 |
 //! | 12 | 4 | CRC32 of the bytes 0..12 |
 //!
-//! then come records:
+//! Records follow:
 //!
-//! | offset | bytes | field |
+//! | Offset | Bytes | Field |
 //! |---|---|---|
 //! | 0 | 4 | `n`, length of the payload |
 //! | 4 | 4 | CRC32 of the length's bytes and the payload |
 //! | 8 | n | payload |
 //!
-//! Numbers are little-endian. Zeros are never a record, so a file whose end was never written reads
-//! as torn there.
+//! Numbers are little-endian. Zeros are never a valid record, so a file whose end was never written reads as
+//! torn at that point.
 
 use std::io::{self, Read, Write};
 
@@ -26,7 +26,7 @@ use std::io::{self, Read, Write};
 pub const HEAD_BYTES: usize = 16;
 /// Bytes before a record's payload.
 pub const RECORD_HEAD_BYTES: usize = 8;
-/// Longest payload in bytes that is written or believed.
+/// The size limit of a payload in bytes, for both writing and reading.
 pub const PAYLOAD_BYTES_MAX: usize = 1 << 30;
 
 /// What a file is: its magic and the version of its format.
@@ -48,7 +48,7 @@ impl FileKind {
     }
 }
 
-/// Puts a record behind `out`.
+/// Appends a record to `out`.
 ///
 /// # Errors
 /// `InvalidInput` if the payload is longer than [`PAYLOAD_BYTES_MAX`].
@@ -61,7 +61,7 @@ pub fn put(out: &mut Vec<u8>, payload: &[u8]) -> io::Result<()> {
 /// Writes a record.
 ///
 /// # Errors
-/// As [`put`], and those of `to`.
+/// The same as [`put`], or the write failed.
 pub fn write(to: &mut impl Write, payload: &[u8]) -> io::Result<()> {
     to.write_all(&record_head(payload)?)?;
     to.write_all(payload)
@@ -93,7 +93,7 @@ pub enum RecordError {
     /// Another kind of file, or one of another release.
     #[error("the file has an unexpected type or format version")]
     Kind,
-    /// The bytes end within a record, or its checksum does not hold.
+    /// The file ends inside a record, or a record's checksum is wrong.
     #[error("the file is damaged at byte {at}")]
     Torn { at: u64 },
 }
@@ -119,7 +119,8 @@ impl<R: Read> RecordReader<R> {
         Ok(RecordReader { from, at: HEAD_BYTES as u64, broken: false })
     }
 
-    /// Bytes of head and whole records read so far: where a torn tail is to be cut.
+    /// Returns the length of the header and the complete records read so far. A torn file should be truncated
+    /// to this length.
     pub fn whole_bytes(&self) -> u64 {
         self.at
     }
@@ -136,7 +137,7 @@ impl<R: Read> RecordReader<R> {
         if length > PAYLOAD_BYTES_MAX {
             return Err(torn);
         }
-        // Grows as bytes come, not by a length that may be wrong.
+        // Grow the buffer as bytes arrive, because the length may be wrong.
         let mut payload = Vec::new();
         (&mut self.from).take(length as u64).read_to_end(&mut payload)?;
         let stored = u32::from_le_bytes([head[4], head[5], head[6], head[7]]);
@@ -162,7 +163,7 @@ impl<R: Read> Iterator for RecordReader<R> {
     }
 }
 
-/// Reads until `into` is full or the input ends; how many bytes came.
+/// Reads until `into` is full or the input ends, and returns the number of bytes read.
 fn read_full(from: &mut impl Read, into: &mut [u8]) -> io::Result<usize> {
     let mut filled = 0;
     while filled < into.len() {

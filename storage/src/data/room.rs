@@ -1,14 +1,15 @@
-//! Writing to a full disk, where something else may go for it.
+//! Retries a write to a full disk after freeing space, for example by evicting old segments of the event
+//! buffer.
 
 use std::io::{self, Write};
 
-/// Frees some space; whether there was any to free.
+/// Frees some disk space, and returns whether there was any to free.
 pub type MakeRoom<'a> = &'a dyn Fn() -> bool;
 
-/// Tries again for as long as the disk is full and room is made.
+/// Repeats `write` for as long as the disk is full and more space can be freed.
 ///
 /// # Errors
-/// The last one of `write`.
+/// Returns the last error of `write`.
 pub fn with_room<T>(make_room: MakeRoom<'_>, mut write: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     use io::ErrorKind::{QuotaExceeded, StorageFull};
     loop {
@@ -19,7 +20,7 @@ pub fn with_room<T>(make_room: MakeRoom<'_>, mut write: impl FnMut() -> io::Resu
     }
 }
 
-/// Does each write [`with_room`].
+/// A writer that wraps each write in [`with_room`].
 pub struct RoomMakingWriter<'a, W> {
     pub file: W,
     pub make_room: MakeRoom<'a>,

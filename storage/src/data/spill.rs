@@ -1,4 +1,5 @@
-//! Chunks of a transaction that is too large for memory, on disk while its end is awaited.
+//! A temporary file that holds the chunks of a transaction that is too large for memory, until capture has
+//! read the transaction's end.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufReader, BufWriter, Read, Write};
@@ -11,8 +12,8 @@ use super::records::{self, FileKind, RecordError, RecordReader};
 const KIND: FileKind = FileKind { magic: *b"WEFTSPIL", version: 1 };
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// Chunks in the order in which they were appended. The file has no name from the start: its space
-/// is free again when this is dropped, and also when the process is killed.
+/// Chunks in the order in which they were appended. The file is unlinked at once, so its space is freed when
+/// this value is dropped or the process is killed.
 #[derive(Debug)]
 pub struct SpillFile {
     file: BufWriter<File>,
@@ -21,10 +22,10 @@ pub struct SpillFile {
 }
 
 impl SpillFile {
-    /// An empty file in `directory`.
+    /// Creates an empty file in `directory`.
     ///
     /// # Errors
-    /// Those of the file system.
+    /// The file cannot be created.
     pub fn create(directory: &Path) -> io::Result<SpillFile> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let name = format!("{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
@@ -36,10 +37,10 @@ impl SpillFile {
         Ok(SpillFile { file, chunks: 0, bytes: 0 })
     }
 
-    /// Appends a chunk, at most 1 GiB. After an error the file is of no use any more.
+    /// Appends a chunk of at most 1 GiB. The file cannot be used after an error.
     ///
     /// # Errors
-    /// Those of the file system, a full disk above all.
+    /// The write failed, typically because the disk is full.
     pub fn append(&mut self, chunk: &[u8]) -> io::Result<()> {
         records::write(&mut self.file, chunk)?;
         self.chunks += 1;
@@ -61,10 +62,10 @@ impl SpillFile {
         self.bytes
     }
 
-    /// The chunks from the first on, one in memory at a time. Can be asked for again.
+    /// Returns all chunks in order, with one in memory at a time. It can be called more than once.
     ///
     /// # Errors
-    /// Those of the file system; each chunk's checksum is checked.
+    /// A file operation failed, or a chunk's checksum is wrong.
     pub fn chunks(
         &mut self,
     ) -> Result<impl Iterator<Item = Result<Vec<u8>, RecordError>> + use<>, RecordError> {
@@ -74,7 +75,7 @@ impl SpillFile {
     }
 }
 
-/// Reads with a position of its own, so that writing goes on at the end.
+/// Reads at its own offset, so that writes continue at the end of the file.
 struct ReadAt {
     file: File,
     at: u64,

@@ -1,12 +1,13 @@
-//! The stamp log: transactions whose version was raised above their commit time, so that whoever
-//! reads the source again stamps them alike. Format 1.
+//! The stamp log, which lists the transactions whose version was raised above their commit time. With it,
+//! reading the binlog again gives them the same versions. This is format 1.
 //!
-//! The head of [`records`](super::records), then records of 32 bytes with rising SCNs:
+//! The file has the header of [`records`](super::records), followed by records of 32 bytes in ascending SCN
+//! order:
 //!
-//! | offset | bytes | field |
+//! | Offset | Bytes | Field |
 //! |---|---|---|
-//! | 0 | 20 | SCN of the transaction, as its own big-endian bytes |
-//! | 20 | 8 | its version's time, microseconds, little-endian |
+//! | 0 | 20 | SCN of the transaction, in its big-endian encoding |
+//! | 20 | 8 | time of its version in microseconds, little-endian |
 //! | 28 | 4 | CRC32 of the bytes 0..28, little-endian |
 
 use std::fs::{self, File, OpenOptions};
@@ -54,7 +55,7 @@ pub struct StampLog {
     file: File,
     count: u64,
     newest: Option<Scn>,
-    /// How often all stamps were forgotten since it was opened.
+    /// How many times the log has been cleared since it was opened.
     clears: u64,
 }
 
@@ -79,10 +80,12 @@ impl RaisedStamp {
 }
 
 impl StampLog {
-    /// Opens the log, or creates it; what a crash tore is cut off. Stamps up to `synced` were on disk before that.
+    /// Opens or creates the log, and truncates a torn end. The stamps up to `synced` are known to have been
+    /// on disk.
     ///
     /// # Errors
-    /// `Kind`, `Io`; `Damaged` where one of those is gone: what is read again would get other versions than before.
+    /// Returns `Kind` or `Io`. Returns `Damaged` if a synced stamp is lost, because transactions that are
+    /// read again would get different versions.
     pub fn open(path: &Path, synced: Option<Scn>) -> Result<StampLog, StampError> {
         let mut file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
         if file.metadata()?.len() < HEAD_BYTES as u64 {
@@ -104,7 +107,7 @@ impl StampLog {
                 None => is_torn = true,
                 Some(stamp) if !is_torn => (count, newest) = (count + 1, Some(stamp.scn)),
                 Some(stamp) if Some(stamp.scn) <= synced => return Err(StampError::Damaged(count)),
-                // Behind a tear there may be whole records too: the disk need not write in their order.
+                // Valid records may follow a torn one, because the disk need not write them in order.
                 Some(_) => {}
             }
         }
@@ -127,11 +130,11 @@ impl StampLog {
         self.count == 0
     }
 
-    /// Appends stamps with rising SCNs in one write; survives a kill of the process. After an error
-    /// none of them counts, and they can be appended again.
+    /// Appends stamps with ascending SCNs in one write, which survives a kill of the process. After an error
+    /// none of them is stored, and they can be appended again.
     ///
     /// # Errors
-    /// `NotRising`, `Io`.
+    /// Returns `NotRising` or `Io`.
     pub fn append(&mut self, stamps: &[RaisedStamp]) -> Result<(), StampError> {
         let mut newest = self.newest;
         let mut bytes = Vec::with_capacity(stamps.len() * RECORD_BYTES);
@@ -142,23 +145,23 @@ impl StampLog {
             newest = Some(stamp.scn);
             bytes.extend_from_slice(&stamp.encode());
         }
-        // At the end of what counts: half a write before this one is overwritten.
+        // Write after the last valid record, which overwrites any earlier partial write.
         self.file.write_all_at(&bytes, offset_of(self.count))?;
         self.count += stamps.len() as u64;
         self.newest = newest;
         Ok(())
     }
 
-    /// The file, to be synced while stamps are appended: that makes what was appended before survive a crash of
-    /// the machine.
+    /// Returns a handle for syncing the file while stamps are appended. Syncing makes the earlier stamps
+    /// survive a crash of the machine.
     pub fn file(&self) -> io::Result<File> {
         self.file.try_clone()
     }
 
-    /// The stamps after `after` (exclusive), rising, the first `count_max` of them.
+    /// Returns the first `count_max` stamps after `after` (exclusive), in ascending order.
     ///
     /// # Errors
-    /// `Io`, `Damaged`.
+    /// Returns `Io` or `Damaged`.
     pub fn after(&self, after: Scn, count_max: usize) -> Result<Vec<RaisedStamp>, StampError> {
         if self.newest.is_none_or(|newest| newest <= after) {
             return Ok(Vec::new());
@@ -180,10 +183,10 @@ impl StampLog {
         Ok((stamp.scn == scn).then_some(stamp.time))
     }
 
-    /// Forgets all stamps. Waits for the disk.
+    /// Deletes all stamps, and syncs the file.
     ///
     /// # Errors
-    /// Those of the file system.
+    /// A file operation failed.
     pub fn clear(&mut self) -> io::Result<()> {
         (self.count, self.newest) = (0, None);
         self.clears += 1;
@@ -191,11 +194,11 @@ impl StampLog {
         self.file.sync_data()
     }
 
-    /// The stamps after `before` (exclusive), to be copied while others are appended: see [`StampLog::replace`].
-    /// None: not even half of the log would go.
+    /// Returns the stamps after `before` (exclusive), which can be copied while others are appended. See
+    /// [`StampLog::replace`]. Returns `None` if less than half of the log would be dropped.
     ///
     /// # Errors
-    /// `Io`, `Damaged`.
+    /// Returns `Io` or `Damaged`.
     pub fn rest(&self, before: Scn) -> Result<Option<Rest>, StampError> {
         let first = self.first_after(before)?;
         if first == 0 || 2 * first < self.count {
@@ -205,11 +208,11 @@ impl StampLog {
         Ok(Some(Rest { log, path, records: first..self.count, clears: self.clears }))
     }
 
-    /// Puts the copy of the rest in the place of the log, with what was appended since; unless all was forgotten
-    /// meanwhile. Waits for the disk.
+    /// Replaces the log with the copy of its tail, plus the stamps that were appended since, and syncs it.
+    /// The copy is discarded if the log was cleared in the meantime.
     ///
     /// # Errors
-    /// `Io`; the log is then as it was.
+    /// Returns `Io`, and the log is then unchanged.
     pub fn replace(&mut self, rest: &Rest, mut copy: File) -> Result<(), StampError> {
         if self.clears != rest.clears {
             return Ok(fs::remove_file(&rest.path)?);
@@ -228,7 +231,7 @@ impl StampLog {
         RaisedStamp::decode(&bytes).ok_or(StampError::Damaged(at))
     }
 
-    /// Number of the first record with a greater SCN; `count` if there is none.
+    /// Returns the index of the first record with a greater SCN, or `count` if there is none.
     fn first_after(&self, scn: Scn) -> Result<u64, StampError> {
         let (mut low, mut high) = (0, self.count);
         while low < high {
@@ -243,7 +246,7 @@ impl StampLog {
     }
 }
 
-/// The newer part of a log.
+/// The newer part of a log, which survives when the log is trimmed.
 #[derive(Debug)]
 pub struct Rest {
     log: File,
@@ -255,10 +258,10 @@ pub struct Rest {
 }
 
 impl Rest {
-    /// Copies it. Waits for the disk.
+    /// Copies the stamps to a new file, and syncs it.
     ///
     /// # Errors
-    /// Those of the file system.
+    /// A file operation failed.
     pub fn copy(&self) -> io::Result<File> {
         let mut copy =
             OpenOptions::new().read(true).write(true).create(true).truncate(true).open(&self.path)?;
@@ -285,7 +288,7 @@ fn offset_of(record: u64) -> u64 {
     HEAD_BYTES as u64 + record * RECORD_BYTES as u64
 }
 
-/// Reads the next record; false: less than one is left.
+/// Reads the next record, and returns `false` if less than one is left.
 fn read_record(from: &mut impl Read, into: &mut [u8; RECORD_BYTES]) -> io::Result<bool> {
     match from.read_exact(into) {
         Ok(()) => Ok(true),
@@ -306,7 +309,7 @@ mod tests {
         log.after(Scn::ZERO, usize::MAX).expect("sound")
     }
 
-    /// Forgets all up to this place, inclusive; `meanwhile` happens while the rest is copied.
+    /// Drops all stamps up to this position (inclusive). `meanwhile` runs while the tail is copied.
     fn forget(log: &mut StampLog, pos: u64, meanwhile: impl FnOnce(&mut StampLog)) {
         let rest = log.rest(stamp(pos).scn).expect("sound").expect("half of it goes");
         let copy = rest.copy().expect("writable");
@@ -385,7 +388,7 @@ mod tests {
         }
     }
 
-    /// What came behind it was cut off with it, as if a crash had torn all of that.
+    /// The records after a damaged one used to be truncated with it, as if a crash had torn them all.
     #[test]
     fn a_damaged_record_is_told_where_the_disk_had_those_behind_it() {
         let directory = tempfile::tempdir().expect("a temporary directory");

@@ -1,4 +1,4 @@
-//! What to do about a file that fails: the end of every line that says so.
+//! The remedies that Weft appends to error messages about files, which tell an operator what to do.
 
 use std::fmt::Display;
 use std::io;
@@ -11,11 +11,11 @@ pub const REBUILD_DATA: &str = "stop the node, delete everything in its data dir
      `archive` and the files `identity` and `raft`, and start the node again; it will rebuild the deleted \
      data from the other nodes of its site or from the database";
 
-/// What went wrong with a file, and what a person does about it.
+/// A file error that has a remedy for the operator.
 pub trait Trouble: Display {
     fn fix(&self) -> &'static str;
 
-    /// Both in one line; the path comes before it.
+    /// Returns the error and its remedy in one line. The caller puts the path in front.
     fn line(&self) -> String {
         format!("{self}; {}", self.fix())
     }

@@ -23,7 +23,7 @@ const LEGACY_KIND: FileKind = FileKind { version: 2, ..KIND };
 /// The file is written at most this often.
 const SAVE_EVERY_US: u64 = 1_000_000;
 
-/// The watermarks of this node's channels, by a name that says channel and direction.
+/// The watermarks of this node's directions, keyed by a name that identifies the channel and direction.
 #[derive(Debug)]
 pub struct Watermarks {
     path: PathBuf,
@@ -33,10 +33,10 @@ pub struct Watermarks {
 }
 
 impl Watermarks {
-    /// Reads the file at `path`. A file that is not there or damaged is as good as an empty one.
+    /// Reads the file at `path`. A missing or damaged file counts as empty.
     ///
     /// # Errors
-    /// Those of the file system.
+    /// The file cannot be read.
     pub fn open(path: &Path) -> io::Result<Watermarks> {
         let of = match fs::read(path) {
             Ok(file) => decode(&file).unwrap_or_else(|| {
@@ -62,11 +62,11 @@ impl Watermarks {
         }
     }
 
-    /// Writes the file if something changed and the last time was a second ago or more; whether it
-    /// did. Waits for the disk.
+    /// Writes and syncs the file if something has changed and the last attempt was at least a second ago.
+    /// Returns whether it wrote.
     ///
     /// # Errors
-    /// Those of the file system; tried again at the next call after a second.
+    /// A file operation failed. A call after another second tries again.
     pub fn save_if_due(&mut self, now: Micros) -> io::Result<bool> {
         let early = self.saved_at.is_some_and(|saved| saved <= now && now.since(saved) < SAVE_EVERY_US);
         if !self.changed || early {
@@ -79,7 +79,7 @@ impl Watermarks {
     /// Writes the file now.
     ///
     /// # Errors
-    /// Those of the file system.
+    /// A file operation failed.
     pub fn save(&mut self) -> io::Result<()> {
         let all = Vec::from_iter(self.of.iter().map(|(name, stored)| WatermarkRecord::new(name, stored)));
         let archive = rkyv::to_bytes::<Error>(&all).map_err(io::Error::other)?;

@@ -1,4 +1,4 @@
-//! Opening a buffer, and what was found in it.
+//! Opens an event buffer, runs crash recovery, and reports what was recovered and what was lost.
 
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
@@ -18,13 +18,13 @@ use crate::data::files::{remove_unfinished, write_atomically};
 use crate::data::records::{self, RecordReader};
 use crate::data::trouble::REBUILD_DATA;
 
-/// What opening found and lost.
+/// What recovery found and discarded.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RecoveryReport {
-    /// The history held afterwards, as `EventBuffer::oldest` and `newest` say it.
+    /// The recovered history, as `EventBuffer::oldest` and `newest` return it.
     pub oldest: Option<Scn>,
     pub newest: Option<Scn>,
-    /// Bytes behind the last whole transaction that were cut off.
+    /// How many bytes after the last complete transaction were discarded.
     pub cut_bytes: u64,
     /// Segments that were dropped because they, or what leads to them, are damaged.
     pub dropped_segments: u64,
@@ -51,14 +51,14 @@ impl fmt::Display for RecoveryReport {
 }
 
 impl MmapBuffer {
-    /// Opens the buffer in `directory`, which the caller holds locked, or creates it.
+    /// Opens or creates the buffer in `directory`, which the caller must have locked.
     ///
     /// # Errors
-    /// `Damaged` if the directory holds another instance's buffer or another release's, `Write` if it
-    /// cannot be read or written.
+    /// Returns `Damaged` if the buffer belongs to another instance or release, and `Write` if it cannot be
+    /// read or written.
     ///
     /// # Panics
-    /// If the options are out of the ranges stated there: the configuration has been checked.
+    /// The options are outside their documented ranges, which the configuration does not allow.
     pub fn open(
         directory: &Path,
         options: BufferOptions,
@@ -83,7 +83,7 @@ impl MmapBuffer {
         })?;
         let recovered = recover(directory, &ring.options.instance, catalog.len()).map_err(failed)?;
         let Recovered { chain, segments, on_disk, cut_bytes, dropped_segments } = recovered;
-        // Known from a segment's head too, where the transaction itself is gone: capture goes on there.
+        // A segment's header has this SCN even if the transaction was evicted. Capture resumes there.
         if let (Some(newest), Some(_)) = (chain.whole, chain.last_frame) {
             ring.set_newest(newest);
         }

@@ -1,4 +1,4 @@
-//! Buffers that are copied from each other, and that begin anew.
+//! Tests event buffers that are copied from another node, and buffers that are cleared and restarted.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,7 +61,7 @@ fn logged(number: u64) -> Logged {
     Logged { number, keys, second: 500 + number / 8, part_rows: 2, table: (number / 50) as u8 }
 }
 
-/// A process of the node on the files that the one before left.
+/// Starts a node process on the files that the previous one left.
 fn process(name: &str, directory: &Path, store: &ModelStore) -> SiteNode {
     let (buffer, _) = MmapBuffer::open(directory, options(64 << 20, 16 << 10)).unwrap();
     SiteNode::start(name, Arc::new(buffer), store.clone())
@@ -80,7 +80,8 @@ async fn a_follower_that_is_killed_again_and_again_holds_the_masters_bytes_and_t
     let stores = [0, 1].map(|_| ModelStore::default());
     let mut a = process("a", places[0].path(), &stores[0]);
     a.capture().await;
-    // As a capture does: else its first frame could not be read again, and a restart would lack that one's versions.
+    // Capture does this too. Otherwise its first frame could not be read again, and a restart would lack that
+    // frame's versions.
     a.args.buffer.begin(logged(0).scn()).unwrap();
     a.listen(&site, []);
     capture(&a.args, &log[..100]);
@@ -94,7 +95,7 @@ async fn a_follower_that_is_killed_again_and_again_holds_the_masters_bytes_and_t
         capture(&a.args, &log[..100 + round * 100]);
         tokio::time::sleep(Duration::from_millis(round as u64)).await;
         b.stop().await;
-        // A kill may have met the first copy before it was whole. From the third round on there is one.
+        // A kill may have interrupted the first copy. From the third round on, a complete copy exists.
         if round == 3 {
             resets = Some(stores[1].resets());
         }

@@ -1,4 +1,4 @@
-//! A process that is killed while it appends.
+//! Tests recovery of the event buffer after a process is killed while it appends.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};

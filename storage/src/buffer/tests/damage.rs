@@ -1,4 +1,4 @@
-//! Any damage to any file: what is left is a stretch of the history, without a hole.
+//! Tests that after any damage to any file, the event buffer holds a contiguous part of the history.
 
 use proptest::prelude::*;
 
@@ -42,7 +42,7 @@ fn inflict(path: &Path, harm: &Harm) {
     fs::write(path, bytes).unwrap();
 }
 
-/// Everything that can be read, over as many beginnings as the reader is sent to.
+/// Reads everything that is left, and restarts wherever a `TooOld` error points.
 fn read_what_is_left(buffer: &MmapBuffer) -> Vec<Transaction> {
     loop {
         let Some(oldest) = buffer.oldest() else { return Vec::new() };

@@ -1,5 +1,5 @@
-//! A disk without room, of a file system that copies what is written again: there, to have taken a file's space
-//! beforehand is no promise.
+//! Tests the event buffer on a full copy-on-write file system, where preallocating a file does not guarantee
+//! that writes succeed.
 
 use std::io::{ErrorKind, Write};
 use std::process::Command;
@@ -49,7 +49,7 @@ fn append_to_full_disk(disk: &Path) {
         (0..times).try_for_each(|_| buffer.append(&sized(appended + 1, 1000)).map(|()| appended += 1))
     };
     append(100).unwrap();
-    // What is on disk is written again with what comes behind it.
+    // Data that is already on disk is rewritten together with what follows it.
     buffer.sync().unwrap();
     let filler = disk.join("filler");
     fill(&filler);

@@ -1,4 +1,4 @@
-//! Tests of the whole buffer on real files.
+//! Tests of the whole event buffer on real files, and their shared helpers.
 
 #![allow(clippy::unwrap_used)]
 

@@ -1,4 +1,4 @@
-//! Any sequence of appends, reopenings and syncs against a plain list.
+//! Compares the event buffer with a plain list, under random sequences of appends, reopenings and syncs.
 
 use proptest::prelude::*;
 

@@ -1,4 +1,4 @@
-//! Readers beside the appender.
+//! Tests readers that run concurrently with the appender.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -57,7 +57,8 @@ fn three_readers_see_everything_in_order_while_it_is_appended() {
     }
 }
 
-/// Whoever looks first writes what waits. A repair that looked meanwhile got the end before, and waited for too little.
+/// The first thread that needs the buffered frames writes them. A repair that asked in the meantime used to
+/// get the previous end, and waited for too little.
 #[test]
 fn what_was_appended_is_the_newest_also_while_another_writes_it() {
     const APPENDS: u64 = 100_000;

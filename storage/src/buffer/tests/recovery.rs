@@ -1,4 +1,4 @@
-//! What a crash can leave.
+//! Tests recovery from the states in which a crash can leave the event buffer's files.
 
 use std::os::unix::fs::FileExt;
 
@@ -101,7 +101,7 @@ fn a_damaged_frame_of_a_synced_segment_is_found_by_its_reader_who_is_sent_to_the
     assert_eq!(segment_files(directory.path()).len(), files.len() - 3);
 }
 
-/// It was sent again and again, and its receiver blamed the link.
+/// The damaged frame used to be sent repeatedly, and its receiver blamed the network.
 #[test]
 fn a_frame_that_is_damaged_while_the_buffer_is_open_is_found_by_the_next_reader() {
     let directory = tempfile::tempdir().unwrap();
@@ -117,7 +117,7 @@ fn a_frame_that_is_damaged_while_the_buffer_is_open_is_found_by_the_next_reader(
     assert_eq!(read_after(&buffer, scn(6)).unwrap().len(), 14);
 }
 
-/// The segment that is being written cannot go while the buffer is open.
+/// The segment that is being written cannot be evicted while the buffer is open.
 #[test]
 fn the_restart_that_is_advised_drops_a_damaged_frame_of_the_newest_segment() {
     let directory = tempfile::tempdir().unwrap();
@@ -268,8 +268,8 @@ fn a_segment_that_is_written_on_after_it_was_full_is_not_believed_for_its_old_in
     assert_eq!(positions(&read_after(&buffer, scn(0)).unwrap()), (1..=20).collect::<Vec<u64>>());
 }
 
-/// The newest segment is lost, which makes the one before it the newest, and that one was believed
-/// for its index file although a frame in it is damaged.
+/// The newest segment is lost, so the previous one becomes the newest. That one was trusted because of its
+/// index file, although it has a damaged frame.
 #[test]
 fn a_synced_segment_is_read_after_all_when_it_becomes_the_newest() {
     let directory = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! The budget.
+//! Tests that the event buffer evicts old segments to stay within its disk budget.
 
 use super::*;
 
@@ -24,7 +24,7 @@ fn the_oldest_segments_go_and_their_readers_are_told() {
     );
     let held: Vec<u64> = read_after(&buffer, oldest).unwrap().iter().map(|t| t.header.scn.log_pos).collect();
     assert_eq!(held, (oldest.log_pos + 1..=200).collect::<Vec<u64>>());
-    // What the early reader has mapped it may still read, what is gone it is told of.
+    // The early reader can still read what it has mapped, and gets an error for what was evicted.
     assert_eq!(frame::decode(&first), Ok(sized(1, 3000)));
     assert_eq!(frame::decode(&early.next().unwrap().unwrap()), Ok(sized(2, 3000)));
     assert_eq!(early.next(), Err(BufferError::TooOld { after: scn(2), oldest }));
