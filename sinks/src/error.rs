@@ -7,10 +7,10 @@ pub use weft_actors::ports::sink::SinkError;
 
 use crate::url::{SinkKind, SinkUrl};
 
-/// The most characters of a broker's own words that an error has.
+/// An error quotes at most this many characters from the broker.
 const QUOTE_CHARS_MAX: usize = 300;
 
-/// A broker as errors speak of it: each begins with its name and address.
+/// Builds the errors of one broker. Each starts with the broker's name and address.
 #[derive(Clone)]
 pub(crate) struct Broker {
     name: String,
@@ -30,16 +30,17 @@ impl Broker {
         broker
     }
 
-    /// Keeps `secret` out of what is quoted from now on.
+    /// Redacts `secret` from all text that is quoted from now on.
     pub fn hide(&mut self, secret: &str) {
         if !secret.is_empty() {
             self.secrets.push(secret.to_owned());
         }
     }
 
-    /// Words of the broker or of its driver, fit for a line of ours. Some servers repeat what they were sent.
+    /// Makes text from the broker or its driver safe to include in an error. Secrets are redacted, because
+    /// some servers repeat what they were sent.
     pub fn quote(&self, words: impl Display) -> String {
-        // Before it is cut, or half a password would stay.
+        // Redact before truncating, or part of a password could remain.
         let hidden =
             self.secrets.iter().fold(words.to_string(), |words, secret| words.replace(secret, "***"));
         let start: String = hidden.chars().take(QUOTE_CHARS_MAX).collect();
@@ -90,12 +91,13 @@ impl Broker {
         SinkError::Fenced(self.line(what))
     }
 
-    /// What `work` gives, unless that takes longer than `timeout`.
+    /// Returns the result of `work`, or an error if it takes longer than `timeout`.
     pub async fn within<T>(&self, timeout: Duration, work: impl Future<Output = T>) -> Result<T, SinkError> {
         tokio::time::timeout(timeout, work).await.map_err(|_| self.silent(timeout))
     }
 
-    /// Names of tables get into those of streams and routing keys, and may have any character.
+    /// Replaces control characters, because stream names and routing keys contain table names, which may have
+    /// any character.
     fn line(&self, what: impl Display) -> String {
         format!("{} {what}", self.name).replace(char::is_control, " ")
     }

@@ -1,17 +1,19 @@
-//! Puts the messages of a feed into a broker. What the messages say, when they are sent and where their position is
-//! kept is the caller's: a [`Publisher`] takes a batch, and says that the broker has it, or why not.
+//! The clients with which Weft sends a feed to Kafka, RabbitMQ, Redis or a webhook.
 //!
-//! | file | what |
+//! A [`Publisher`] takes a batch of messages, and reports either that the broker has it or why not. The
+//! caller decides what the messages contain, when they are sent, and where their position is stored.
+//!
+//! | Module | Purpose |
 //! |---|---|
-//! | `url` | a sink's url, taken apart |
-//! | `error` | error messages, without passwords |
-//! | `socket` | TCP and TLS, the same for every sink |
-//! | `http` | the HTTP client, which the webhooks of alerts and conflict rules use too |
-//! | `kafka/` | an idempotent producer; exactly once by transactions |
-//! | `rabbitmq/` | persistent messages, each confirmed |
-//! | `webhook` | a POST a batch |
-//! | `redis` | a script a batch, which adds to streams and moves the progress |
-//! | `testing/` | brokers for tests, with the feature of that name |
+//! | `url` | Parses a sink's URL. |
+//! | `error` | Builds error messages without passwords. |
+//! | `socket` | Opens TCP and TLS connections for all sinks. |
+//! | `http` | The HTTP client, which the webhooks of alerts and conflict rules also use. |
+//! | `kafka/` | An idempotent producer, with transactions for exactly-once delivery. |
+//! | `rabbitmq/` | Persistent messages with publisher confirms. |
+//! | `webhook` | One POST request for each batch. |
+//! | `redis` | One script for each batch, which appends to streams and stores the progress. |
+//! | `testing/` | Brokers for tests, behind the feature of that name. |
 
 mod error;
 mod http;
@@ -42,16 +44,18 @@ pub const TIMEOUT: Duration = Duration::from_secs(30);
 /// Where the messages of one feed go.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SinkOptions {
-    /// `kafka://[user:password@]h1:9092,h2:9092`, `amqp(s)://…`, `http(s)://…` or `redis(s)://…`, its variables
-    /// resolved. Never shown.
+    /// `kafka://[user:password@]h1:9092,h2:9092`, `amqp(s)://…`, `http(s)://…` or `redis(s)://…`, with its
+    /// variables resolved. It is never printed.
     pub url: String,
     /// Replaces the url's password. A webhook without a user in its url gets it as a bearer token.
     pub password: Option<String>,
-    /// PEM of an authority, trusted beside the public ones (`amqps`, `https`, `rediss`).
+    /// A certificate authority as PEM, which is trusted in addition to the public ones (`amqps`, `https`,
+    /// `rediss`).
     pub ca: Option<Vec<u8>>,
-    /// RabbitMQ only. Empty: the default exchange, where the routing key names a queue.
+    /// RabbitMQ's exchange. If it is empty, the default exchange is used, where the routing key names a
+    /// queue.
     pub exchange: String,
-    /// Kafka only; Redis always is.
+    /// This applies only to Kafka. Redis always delivers exactly once.
     pub exactly_once: bool,
     pub cluster: String,
     pub feed: String,
@@ -68,12 +72,13 @@ impl fmt::Debug for SinkOptions {
     }
 }
 
-/// Connects to the sink. A webhook is not asked anything before its first batch.
+/// Connects to the sink. A webhook gets no request before its first batch.
 ///
-/// `epoch` rises with each owner of the feed, and is stored beside the progress for whoever looks. It decides
-/// nothing: epochs begin again when a site has lost its disks, and a sink that remembered a higher one would refuse
-/// the feed for ever. The last to [`recover`](Publisher::recover) owns the sink. So the rightful owner may be
-/// [`SinkError::Fenced`] by a late predecessor, and then connects again; nothing is lost or doubled by that.
+/// `epoch` increases with each owner of the feed, and is stored with the progress for information only.
+/// Epochs restart when a site has lost its disks, so a sink that enforced them would refuse the feed for
+/// ever. Instead, the last publisher to call [`recover`](Publisher::recover) owns the sink. A late
+/// predecessor may therefore cause [`SinkError::Fenced`] for the rightful owner, which then reconnects
+/// without losing or duplicating messages.
 ///
 /// # Errors
 /// [`SinkError::Unreachable`] or [`SinkError::Stopped`].
@@ -81,10 +86,10 @@ pub async fn connect(options: &SinkOptions, epoch: u64) -> Result<Box<dyn Publis
     connect_with_timeout(options, epoch, TIMEOUT).await
 }
 
-/// [`connect`], with `timeout` in the place of [`TIMEOUT`].
+/// Like [`connect`], with `timeout` in place of [`TIMEOUT`].
 ///
 /// # Errors
-/// The same.
+/// See [`connect`].
 pub async fn connect_with_timeout(
     options: &SinkOptions,
     epoch: u64,
@@ -104,8 +109,8 @@ pub async fn connect_with_timeout(
     })
 }
 
-/// The time for a request of so many bytes, which shows no progress until it is through: a second more for each MiB,
-/// or a large batch would never pass a slow line.
+/// Returns the timeout for a request of this size, which shows no progress until it completes. It adds a
+/// second for each MiB, so that a large batch can pass over a slow network.
 fn timeout_for(timeout: Duration, bytes: usize) -> Duration {
     timeout + Duration::from_secs((bytes >> 20) as u64)
 }

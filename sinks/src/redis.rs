@@ -1,9 +1,13 @@
-//! Redis streams: one script a batch adds the entries and moves the progress, or does nothing. Exactly once for as
-//! long as Redis loses nothing; where it loses its newest writes, it loses their progress with them.
+//! The Redis sink, which writes to Redis streams. For each batch, one script atomically adds the entries and
+//! stores the progress.
 //!
-//! The hash `weft:CLUSTER:{FEED}` has the fields `progress`, `fence` (counts the take-overs; a script of an earlier
-//! one is refused) and `epoch`. The braces are part of the name: in a Redis Cluster they put it into the slot of the
-//! streams that have `{FEED}` in theirs. Redirections are not followed, so the url has to name that slot's node.
+//! Delivery is exactly once as long as Redis loses nothing. If Redis loses its newest writes, it loses their
+//! progress with them.
+//!
+//! The hash `weft:CLUSTER:{FEED}` has the fields `progress`, `fence` and `epoch`. `fence` counts takeovers,
+//! and a script from an earlier owner is refused. The braces are part of the name. In a Redis Cluster they
+//! put the hash into the same slot as the streams whose names contain `{FEED}`. Redirections are not
+//! followed, so the URL must name that slot's node.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -20,18 +24,22 @@ use crate::{Message, Publisher, SinkOptions, timeout_for};
 /// The eviction policy can be changed while Redis runs, so it is read again before a batch when it is this old.
 const POLICY_VALID_FOR: Duration = Duration::from_secs(1);
 
-/// Keys: the hash. Arguments: the epoch. Gives the new fence, and the progress or nil.
+/// The script that fences earlier owners. Its key is the hash and its argument is the epoch. It returns the
+/// new fence, and the progress or nil.
 const TAKE_OVER: &str = "
 local fence = redis.call('HINCRBY', KEYS[1], 'fence', 1)
 redis.call('HSET', KEYS[1], 'epoch', ARGV[1])
 return {fence, redis.call('HGET', KEYS[1], 'progress')}";
 
-/// Keys: the hash, then the streams. Arguments: fence, expected progress, new progress, then for each message the
-/// place of its stream among the keys, id, key (empty: none) and value. Gives an outcome and its detail.
+/// The script that appends a batch, and returns an outcome and its detail.
 ///
-/// A script that fails keeps what it has written. Redis looks at `maxmemory` only before a script's first write and at
-/// the rights to keys before its start, and the types are looked at here; should an XADD fail all the same, the entries
-/// before it are taken back, which nobody can have seen yet.
+/// Its keys are the hash and then the streams. Its arguments are the fence, the expected progress and the new
+/// progress. Each message adds four more: the index of its stream among the keys, its id, its key (empty for
+/// none) and its value.
+///
+/// A failing script keeps what it has written. Redis checks `maxmemory` only before a script's first write
+/// and key permissions before its start, and the script checks the types first. If an `XADD` still fails, the
+/// script deletes the earlier entries, which nobody can have seen yet.
 const APPEND: &str = "
 local stored = redis.call('HMGET', KEYS[1], 'fence', 'progress', 'epoch')
 if stored[1] and tonumber(stored[1]) > tonumber(ARGV[1]) then return {'owner', stored[3] or ''} end
@@ -65,9 +73,10 @@ pub(crate) struct RedisPublisher {
     hash: String,
     feed: String,
     epoch: u64,
-    /// 0, which Redis never has, before `recover`.
+    /// This is 0 before `recover`. Redis never stores that value.
     fence: u64,
-    /// What Redis has if nobody else has written and nothing was lost. Empty: none.
+    /// The progress that Redis has, unless another owner has written or Redis has lost writes. It is empty if
+    /// there is none.
     progress: String,
     policy_read_at: Option<Instant>,
 }
@@ -176,8 +185,8 @@ impl RedisPublisher {
         }
     }
 
-    /// The command, and about how many bytes it has. It brings its script along, which costs little beside a batch, and
-    /// a Redis that has forgotten its scripts needs no second try.
+    /// Returns the command and its approximate size in bytes. The command includes the script's text, which
+    /// is small compared with a batch, so no retry is needed if Redis has flushed its scripts.
     fn script_for(&self, messages: &[Message], progress: &str) -> (Cmd, usize) {
         let entries = || messages.iter().filter_map(|message| Some((message, message.value.as_deref()?)));
         let (mut keys, mut places, mut bytes) = (vec![self.hash.as_str()], HashMap::new(), 0);

@@ -1,5 +1,5 @@
-//! TCP and TLS. The drivers get their connections from here, so that all sinks trust the same authorities, and no
-//! driver's own TLS has to be built.
+//! Opens TCP and TLS connections for the sinks' drivers. All sinks therefore trust the same certificate
+//! authorities, and no driver's own TLS support has to be built.
 
 use std::error::Error;
 use std::io;
@@ -21,8 +21,8 @@ pub(crate) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
 
-/// Ends a connection when dropped. A driver that waits for a broker that hangs would keep it, and its own thread or
-/// task, and would go on sending an old batch beside the next connection.
+/// Shuts a connection down when dropped. A driver that waits for a hung broker would otherwise keep the
+/// connection and its thread or task, and could keep sending an old batch alongside the next connection.
 pub(crate) struct Hangup(std::net::TcpStream);
 
 impl Drop for Hangup {
@@ -32,7 +32,7 @@ impl Drop for Hangup {
     }
 }
 
-/// Connects to the url's host; the caller limits the time.
+/// Connects to the URL's host. The caller must apply a timeout.
 pub(crate) async fn open(
     url: &SinkUrl,
     ca: Option<&[u8]>,
@@ -78,7 +78,7 @@ pub(crate) fn tls_config(mut roots: RootCertStore) -> ClientConfig {
         .with_no_client_auth()
 }
 
-/// What an error of a connection means: one of TLS does not pass by itself.
+/// Translates a connection error. A TLS error stops the sink, because retrying does not fix it.
 pub(crate) fn failure(error: &(dyn Error + 'static), broker: &Broker) -> SinkError {
     let mut cause = error;
     loop {

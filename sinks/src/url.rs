@@ -1,4 +1,5 @@
-//! A sink's url, taken apart. No error quotes it: what looks like its host may be a piece of a password.
+//! Parses and validates a sink's URL. Errors never quote it, because what looks like its host may be part of
+//! a password.
 
 use percent_encoding::percent_decode_str;
 use reqwest::Url;
@@ -6,7 +7,7 @@ use reqwest::Url;
 const SCHEMES: &str = "must begin with kafka://, amqp://, amqps://, http://, https://, redis:// or rediss://";
 const ESCAPES: &str = "in a user name or password, write / as %2F, ? as %3F, # as %23 and % as %25";
 
-/// What a url names.
+/// The kind of sink that a URL names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SinkKind {
     Kafka,
@@ -16,10 +17,10 @@ pub enum SinkKind {
 }
 
 impl SinkKind {
-    /// Checks a url without connecting.
+    /// Checks a URL without connecting.
     ///
     /// # Errors
-    /// A clause that goes on from "the url", and never quotes it.
+    /// The message says what is wrong with the URL, and never quotes it.
     pub fn of_url(url: &str) -> Result<SinkKind, String> {
         SinkUrl::parse(url).map(|url| url.kind).map_err(|why| format!("the URL {why}"))
     }
@@ -32,7 +33,7 @@ pub(crate) struct SinkUrl {
     pub tls: bool,
     pub user: Option<String>,
     pub password: Option<String>,
-    /// Hosts and ports: one, but for Kafka. An IPv6 address has its brackets.
+    /// The hosts and ports. Only Kafka may have several. An IPv6 address keeps its brackets.
     pub hosts: Vec<(String, u16)>,
     /// A webhook's path and query as written; RabbitMQ's virtual host; the number of Redis's database. May be empty.
     pub path: String,
@@ -113,7 +114,7 @@ fn checked_path(kind: SinkKind, path: &str) -> Result<String, String> {
     }
 }
 
-/// None: it is empty.
+/// Decodes percent escapes, and returns `None` for an empty text.
 fn decoded(text: &str) -> Result<Option<String>, String> {
     let plain = percent_decode_str(text)
         .decode_utf8()

@@ -1,4 +1,4 @@
-//! A webhook: one POST a batch, the values as lines of JSON. At least once.
+//! The webhook sink. It sends each batch as one POST request with lines of JSON, and delivers at least once.
 
 use std::time::Duration;
 
@@ -13,15 +13,16 @@ use crate::http::webhook_client;
 use crate::url::SinkUrl;
 use crate::{Message, Publisher, SinkOptions, socket, timeout_for};
 
-/// How much of an answer is read: more than is shown, so that a long token in its start is found whole.
+/// How much of a response is read. This is more than an error shows, so that a long token near the start is
+/// found whole and redacted.
 const ANSWER_BYTES_MAX: usize = 16 << 10;
-/// A slip in `Retry-After` must not put a feed to sleep for days.
+/// A mistake in `Retry-After` must not pause a feed for days.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
 
 pub(crate) struct WebhookPublisher {
     broker: Broker,
     client: Client,
-    /// Without user and password; its path and query may be secret all the same.
+    /// The URL without the user and password. Its path and query may still be secret.
     target: String,
     timeout: Duration,
 }
@@ -73,12 +74,13 @@ impl WebhookPublisher {
         let request = self.client.post(&self.target).body(body).send();
         let mut response = (self.broker.within(timeout_for(self.timeout, bytes), request).await?)
             .map_err(|error| socket::failure(&error.without_url(), &self.broker))?;
-        // Read after a success too: only then can the connection take the next batch.
+        // The body is read after a success too, because only then can the connection be reused.
         let answer = self.start_of_answer(&mut response).await;
         self.judge(&response, &answer, bytes, (messages.len() == 1).then_some(0))
     }
 
-    /// The status has decided already, so a body that breaks off or does not come changes nothing.
+    /// Reads the start of the body. The status has already decided the outcome, so a truncated or missing
+    /// body changes nothing.
     async fn start_of_answer(&self, response: &mut Response) -> String {
         let mut start = Vec::new();
         let reading = async {

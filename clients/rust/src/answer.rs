@@ -1,5 +1,7 @@
-//! One answer of one node. All that is under way lies in [`Answer`] and nothing in the futures that read
-//! it, so a caller who cancels them again and again loses no byte, and still notices silence.
+//! Reads the response stream of one HTTP request to one node, and splits it into transactions.
+//!
+//! All progress is stored in [`Answer`] and none in the futures that read it. A caller that repeatedly
+//! cancels them therefore loses no bytes, and still detects a silent node.
 
 use std::io::BufRead;
 use std::pin::Pin;
@@ -24,17 +26,18 @@ enum Stage {
 pub(crate) struct Answer {
     stage: Stage,
     silence: Duration,
-    /// Set only while bytes are awaited: the time that the caller takes is not the node's.
+    /// This is set only while waiting for bytes, so that the caller's own time does not count against the
+    /// node.
     waiting_since: Option<Instant>,
     lines: Lines,
     open: OpenTransaction,
     positions: u64,
-    /// From the first line.
+    /// The failover notice in the first line, if any.
     pub failover: Option<Failover>,
 }
 
 impl Answer {
-    /// Of a request that is sent after `pause`.
+    /// Prepares a request that is sent after `pause`.
     pub fn new(request: RequestBuilder, pause: Duration, silence: Duration) -> Self {
         let asking = async move {
             sleep(pause).await;
@@ -55,12 +58,13 @@ impl Answer {
         self.positions > 0
     }
 
-    /// The first line does not count: a node that fails behind each must not be asked without a pause.
+    /// Returns whether the node has sent more than the first position. A node that always fails after that
+    /// line must not be retried without a pause.
     pub fn has_served(&self) -> bool {
         self.positions > 1
     }
 
-    /// Not to be called again after an error.
+    /// Returns the next transaction. Do not call it again after an error.
     pub async fn next(&mut self) -> Result<Transaction, Ending> {
         loop {
             while let Some(line) = self.lines.next() {
@@ -112,12 +116,12 @@ async fn ask(request: RequestBuilder) -> Result<Response, Ending> {
     {
         body.extend_from_slice(&chunk);
     }
-    // What stands in front of a node has pages of its own.
+    // A proxy in front of the node has its own error pages.
     let problem: Problem = serde_json::from_slice(&body).unwrap_or_default();
     Err(problem.ending(response.status().as_u16(), Duration::from_secs(seconds.unwrap_or(0))))
 }
 
-/// Cuts bytes into whole lines, and looks at each byte once however many chunks a line takes.
+/// Splits bytes into lines. It scans each byte only once, however many chunks a line spans.
 #[derive(Default)]
 struct Lines {
     bytes: Vec<u8>,
@@ -134,7 +138,7 @@ impl Lines {
     }
 
     fn next(&mut self) -> Option<&[u8]> {
-        // This is the standard library's way to its `memchr`.
+        // This is how to reach the standard library's `memchr`.
         self.searched += (&self.bytes[self.searched..]).skip_until(b'\n').expect("memory can be read");
         let line = self.bytes[self.given..self.searched].strip_suffix(b"\n")?;
         self.given = self.searched;

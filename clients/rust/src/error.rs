@@ -1,29 +1,31 @@
-//! Why reading ends, and why it goes on at another node.
+//! The client's errors: those that it returns to the caller, and those after which it tries another node.
 
 use std::time::Duration;
 
 use serde::Deserialize;
 
-/// What no retry mends. `detail` says why, and what to do.
+/// An error that retrying cannot fix. `detail` says what happened and what to do.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// The database has lost transactions that were read, as when a replica without them was promoted.
     #[error("{detail}")]
     Lost { detail: String, position: Option<String> },
-    /// The position is older than all history. `position` is the oldest there is.
+    /// The position is older than all history. `position` is the oldest available one.
     #[error("{detail}")]
     TooOld { detail: String, position: Option<String> },
-    /// The next transaction cannot be given. `position`, if there is one, is behind it.
+    /// The next transaction cannot be sent. `position`, if present, is the position after it.
     #[error("{detail}")]
     Unreadable { detail: String, position: Option<String> },
-    /// The query is bad, the token unknown or not allowed, or there is no such feed: see the HTTP `status`.
+    /// The request is invalid, the token is unknown or not authorized, or the feed does not exist. See the
+    /// HTTP `status`.
     #[error("{detail}")]
     Refused { status: u16, detail: String },
-    /// No node has served for [`give_up_after`](crate::Feed::give_up_after). `position` is the last reached.
+    /// No node has served the feed for [`give_up_after`](crate::Feed::give_up_after). `position` is the last
+    /// one that was reached.
     #[error("no node serves the feed: {detail}")]
     Unreachable { detail: String, position: Option<String> },
-    /// A setting of the [`Feed`](crate::Feed) cannot be right. No node was asked.
+    /// A setting of the [`Feed`](crate::Feed) is invalid. No request was sent.
     #[error("{setting}: {detail}")]
     Invalid { setting: &'static str, detail: String },
 }
@@ -32,12 +34,12 @@ pub enum Error {
 #[derive(Debug)]
 pub(crate) struct NodeFailure {
     pub detail: String,
-    /// None where the node did not answer.
+    /// The HTTP status, or `None` if the node did not respond.
     pub status: Option<u16>,
     pub retry_after: Duration,
 }
 
-/// Why an answer is over.
+/// Why a response stream ended.
 #[derive(Debug)]
 pub(crate) enum Ending {
     Retry(NodeFailure),
@@ -52,7 +54,7 @@ impl Ending {
 
 impl From<reqwest::Error> for Ending {
     fn from(error: reqwest::Error) -> Self {
-        // The outer ones say only that a request failed.
+        // The outer errors say only that a request failed.
         let mut cause: &dyn std::error::Error = &error;
         while let Some(inner) = cause.source() {
             cause = inner;
@@ -61,7 +63,7 @@ impl From<reqwest::Error> for Ending {
     }
 }
 
-/// What the body of a refusal (RFC 9457) and an `ERROR` line have in common.
+/// The fields that an error response (RFC 9457) and an `ERROR` line have in common.
 #[derive(Default, Deserialize)]
 pub(crate) struct Problem {
     detail: Option<String>,
@@ -73,8 +75,8 @@ impl Problem {
         let (detail, position) =
             (self.detail.unwrap_or_else(|| format!("HTTP status {status}")), self.position);
         match status {
-            // 408 and 429 are a load balancer's words for "not now". A 404 may be of a node that is a
-            // moment behind.
+            // A load balancer sends 408 and 429 for temporary failures. A 404 may come from a node that does
+            // not know the feed yet.
             404 | 408 | 429 | 500.. => {
                 Ending::Retry(NodeFailure { detail, status: Some(status), retry_after })
             }

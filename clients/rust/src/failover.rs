@@ -1,4 +1,4 @@
-//! What a reader is told when it continues at another site.
+//! The notice that a reader receives when its feed continues at another site.
 
 use serde::Deserialize;
 

@@ -1,4 +1,5 @@
-//! Reading on, from node to node.
+//! [`Feed`], the client's entry point. It reads a feed's transactions, and resumes at another node or site
+//! when one fails.
 
 use std::mem;
 use std::time::Duration;
@@ -20,7 +21,8 @@ pub struct Feed {
     give_up_after: Duration,
     idle: Duration,
     silence: Duration,
-    /// Once there is one it stands in for `after`, so that `now` or `copy` is resolved once.
+    /// The last position that was reached. It replaces `after`, so that `now` or `copy` is resolved only
+    /// once.
     position: Option<String>,
     told: Option<Told>,
     nodes: Option<Nodes>,
@@ -28,22 +30,22 @@ pub struct Feed {
     retries: Option<Retries>,
     pause: Duration,
     failover_after: Duration,
-    /// Came with the transaction that was given last.
+    /// The notice that came with the last returned transaction.
     failover: Option<Failover>,
     search: SiteSearch,
 }
 
-/// The search for a site that serves, since one last did.
+/// The state of the search for a working site, since the last success.
 #[derive(Default)]
 struct SiteSearch {
-    /// When the present site first failed.
+    /// When the current site first failed.
     failing_since: Option<Instant>,
     sites_left: usize,
-    /// Of the first site that refused the position.
+    /// The error of the first site that refused the position.
     refusal: Option<Error>,
 }
 
-/// What the caller got last.
+/// The last position that was returned to the caller.
 struct Told {
     position: String,
     copying: bool,
@@ -51,7 +53,8 @@ struct Told {
 }
 
 impl Feed {
-    /// Of the feed `name`, from now on. `nodes` are urls of nodes of one site, which are asked in turn.
+    /// Creates a reader of the feed `name` that starts now. `nodes` are the URLs of nodes of one site, which
+    /// are tried in turn.
     pub fn new(nodes: impl IntoIterator<Item = impl AsRef<str>>, name: impl Into<String>) -> Self {
         Self {
             settings: Settings { sites: vec![SiteFeed::new(nodes, name)], ..Settings::default() },
@@ -71,42 +74,45 @@ impl Feed {
         }
     }
 
-    /// Where to begin, or to go on after an error: a position, `now`, `oldest`, or `copy` for the existing
-    /// rows first.
+    /// Sets where to start, or where to resume after an error. It is a position, `now`, `oldest`, or `copy`
+    /// to get the existing rows first.
     pub fn after(self, after: impl Into<String>) -> Self {
         Self { after: after.into(), position: None, told: None, ..self.disconnected() }
     }
 
-    /// Sent as bearer token, unless it is empty.
+    /// Sets the bearer token. An empty token is not sent.
     pub fn token(mut self, token: impl Into<String>) -> Self {
         self.settings.token = token.into();
         self.disconnected()
     }
 
-    /// Narrows the feed, such as to `["shop.orders", "shop.item*"]`.
+    /// Restricts the feed to some tables, such as `["shop.orders", "shop.item*"]`.
     pub fn tables(mut self, tables: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
         let tables: Vec<String> = tables.into_iter().map(|table| table.as_ref().to_owned()).collect();
         self.settings.tables = Some(tables.join(","));
         self.disconnected()
     }
 
-    /// The authorities that are trusted for https, as PEM, in place of the public ones.
+    /// Sets the certificate authorities to trust for HTTPS, as PEM. They replace the public ones.
     pub fn ca(mut self, pem: impl Into<Vec<u8>>) -> Self {
         self.settings.ca_pem = Some(pem.into());
         self.disconnected()
     }
 
-    /// After failures for so long, the next round of all nodes that fails is the last. By default none is.
+    /// Gives up after failures have lasted this long, at the end of the next round in which all nodes fail.
+    /// By default the reader never gives up.
     pub fn give_up_after(self, give_up_after: Duration) -> Self {
         Self { give_up_after, ..self }
     }
 
-    /// How often at most a position is given while nothing else moves; 10 s by default.
+    /// Sets the minimum interval between positions that are returned without changes. The default is 10
+    /// seconds.
     pub fn idle(self, idle: Duration) -> Self {
         Self { idle, ..self }
     }
 
-    /// How long a node may send nothing before it is left; 10 s by default. A sound one speaks each second.
+    /// Sets how long a node may send nothing before another is tried. The default is 10 seconds. A healthy
+    /// node sends a line every second.
     pub fn silence(self, silence: Duration) -> Self {
         Self { silence, ..self.disconnected() }
     }
@@ -122,27 +128,29 @@ impl Feed {
         self.disconnected()
     }
 
-    /// How long all nodes of a site must fail before the next site is tried; 10 s by default.
+    /// Sets how long all nodes of a site must fail before the next site is tried. The default is 10 seconds.
     pub fn failover_after(self, failover_after: Duration) -> Self {
         Self { failover_after, ..self }
     }
 
-    /// Set if the transaction that [`next`](Self::next) has just given is the first one after a failover. That transaction
-    /// has no changes.
+    /// Returns the notice if the transaction that [`next`](Self::next) has just returned is the first one
+    /// after a failover. That transaction has no changes.
     pub fn failed_over(&self) -> Option<&Failover> {
         self.failover.as_ref()
     }
 
-    /// The next transaction. One without changes comes for the first position, when `copying` turns false,
-    /// and at most each [`idle`](Self::idle) while only the position moves. Store their positions like any
-    /// other: that of a quiet feed would otherwise grow older than the history.
+    /// Returns the next transaction.
     ///
-    /// Cancel-safe: the next call goes on where a dropped one was.
+    /// A transaction without changes is returned for the first position, when `copying` turns false, and at
+    /// most once per [`idle`](Self::idle) while only the position advances. Store these positions like any
+    /// other, because the position of a quiet feed would otherwise become older than the history.
+    ///
+    /// This method is cancel-safe. The next call continues where a dropped one stopped.
     ///
     /// # Errors
     ///
-    /// Only what no retry mends; retries are logged as warnings. A further call asks again, behind the last
-    /// position.
+    /// Returns only errors that retrying cannot fix. Retries are logged as warnings. Calling it again makes a
+    /// new request after the last position.
     pub async fn next(&mut self) -> Result<Transaction, Error> {
         loop {
             let answer = match &mut self.answer {
@@ -181,7 +189,7 @@ impl Feed {
         Ok(Answer::new(request, mem::take(&mut self.pause), self.silence))
     }
 
-    /// Goes behind the transaction, and says whether the caller is to get it.
+    /// Advances the position past the transaction, and returns whether the caller should get it.
     fn advance(&mut self, transaction: &Transaction) -> bool {
         let (Transaction { changes, position, copying }, now) = (transaction, Instant::now());
         self.position = Some(position.clone());
@@ -199,7 +207,7 @@ impl Feed {
         tell
     }
 
-    /// Gives the pause before the next node is asked.
+    /// Moves to the next node, and returns the pause before it is tried.
     fn leave_node(&mut self, ending: Ending) -> Result<Duration, Error> {
         let answer = self.answer.take().expect("only an answer ends");
         let mut failure = match ending {
@@ -239,7 +247,8 @@ impl Feed {
         Ok(pause)
     }
 
-    /// Goes on to the next site, if there is one. A refused position is an error once every site has been tried.
+    /// Moves to the next site, if there is one. A refused position becomes an error once every site has been
+    /// tried.
     fn leave_site(&mut self) -> Result<(), Error> {
         let sites = self.settings.sites.len();
         if sites > 1 {

@@ -1,4 +1,4 @@
-//! Whom to ask, and for what.
+//! Validates the reader's settings, builds its HTTP requests, and rotates through the nodes of a site.
 
 use reqwest::header::{ACCEPT, AUTHORIZATION, HeaderMap, HeaderValue};
 use reqwest::redirect::Policy;
@@ -6,12 +6,12 @@ use reqwest::{Certificate, Client, RequestBuilder, Url};
 
 use crate::error::Error;
 
-/// As the caller gave them.
+/// The settings as the caller gave them.
 #[derive(Default)]
 pub(crate) struct Settings {
-    /// Never empty. All but the first are there to fail over to.
+    /// The sites, of which there is at least one. All but the first are failover targets.
     pub sites: Vec<SiteFeed>,
-    /// The one that is being read.
+    /// The index of the site that is being read.
     pub site: usize,
     pub token: String,
     pub tables: Option<String>,
@@ -39,7 +39,7 @@ impl Settings {
 /// The nodes of a site, and whose turn it is.
 pub(crate) struct Nodes {
     client: Client,
-    /// Never empty; whole but for `after`.
+    /// The request URL for each node, complete except for `after`. There is at least one.
     urls: Vec<Url>,
     turn: usize,
 }
@@ -71,7 +71,7 @@ impl Nodes {
         self.client.get(self.urls[self.turn].clone()).query(&[("after", after)])
     }
 
-    /// Goes on to the next node, and gives the address of the one that was left.
+    /// Moves to the next node, and returns the address of the previous one.
     pub fn rotate(&mut self) -> String {
         let left = self.urls[self.turn].origin().ascii_serialization();
         self.turn = (self.turn + 1) % self.urls.len();
@@ -84,7 +84,7 @@ pub(crate) fn invalid(setting: &'static str, detail: impl ToString) -> Error {
 }
 
 fn url(node: &str, settings: &Settings) -> Result<Url, Error> {
-    // The url is not repeated: a wrong one may hold a password.
+    // The error does not quote the URL, because an invalid one may contain a password.
     let wrong = || {
         invalid(
             "nodes",
@@ -119,7 +119,8 @@ fn client(settings: &Settings) -> Result<Client, Error> {
         bearer.set_sensitive(true);
         headers.insert(AUTHORIZATION, bearer);
     }
-    // The token goes to the named nodes only. A connection that was kept might be to one that died since.
+    // The token must go only to the named nodes. Connections are not pooled, because an idle one may lead to
+    // a node that has died.
     let mut builder = Client::builder()
         .default_headers(headers)
         .no_proxy()

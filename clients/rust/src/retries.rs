@@ -1,4 +1,4 @@
-//! How long to pause after failures, and when to stop.
+//! Decides how long the client waits after all nodes have failed, and when it gives up.
 
 use std::hash::{BuildHasher, RandomState};
 use std::mem;
@@ -12,10 +12,10 @@ const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(2);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(30);
 
-/// The failures since a node last served.
+/// The failures since a node last served the feed.
 pub(crate) struct Retries {
     since: Instant,
-    /// Those of the round that is under way, each with its node's address.
+    /// The failures of the current round, each with its node's address.
     round: Vec<(String, NodeFailure)>,
     backoff: Duration,
 }
@@ -25,18 +25,18 @@ impl Retries {
         Self { since, round: Vec::new(), backoff: BACKOFF_MIN }
     }
 
-    /// Gives how many nodes have failed in this round.
+    /// Records a failure, and returns how many nodes have failed in this round.
     pub fn note(&mut self, node: String, failure: NodeFailure) -> usize {
         self.round.push((node, failure));
         self.round.len()
     }
 
-    /// The next round is of another site's nodes.
+    /// Discards the current round, because the next one tries another site's nodes.
     pub fn forget_round(&mut self) {
         self.round.clear();
     }
 
-    /// The pause before the next round, or why there is to be none.
+    /// Returns the pause before the next round, or the error with which the reader gives up.
     pub fn end_round(
         &mut self,
         now: Instant,
@@ -59,7 +59,7 @@ impl Retries {
                 position: position.map(str::to_owned),
             });
         }
-        // The readers of a node that died all fail at one moment: they should not come back at one.
+        // All readers of a node that died fail at once. The jitter keeps them from retrying at once.
         let percent = 50 + (RandomState::new().hash_one(()) % 51) as u32;
         let backoff = self.backoff * percent / 100;
         self.backoff = (self.backoff * 2).min(BACKOFF_MAX);

@@ -1,4 +1,4 @@
-//! What a feed gives, and how lines become that.
+//! The transactions and changes that a feed returns, and how they are assembled from its JSON lines.
 
 use std::mem;
 use std::time::Duration;
@@ -11,14 +11,14 @@ use crate::error::{Ending, Problem};
 /// Values by the names of their columns. Integers are exact, DECIMAL is a string, bytes are base64.
 pub type Row = serde_json::Map<String, Value>;
 
-/// A whole transaction or, without changes, only a position.
+/// A whole transaction. If it has no changes, it only reports a position.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Transaction {
     pub changes: Vec<Change>,
-    /// As [`after`](crate::Feed::after), it gives what follows this transaction, at any node.
+    /// Pass this to [`after`](crate::Feed::after) to resume after this transaction, at any node.
     pub position: String,
-    /// Whether existing rows are still to come. So long, `Create`, `Update` and `Read` are all upserts, and
-    /// a `Delete` may be of a row that never came.
+    /// Whether existing rows are still to come. While they are, treat `Create`, `Update` and `Read` as
+    /// upserts, and expect a `Delete` of a row that never arrived.
     pub copying: bool,
 }
 
@@ -33,7 +33,7 @@ pub enum Op {
     Truncate,
     /// Any other statement. Its text is `ddl` in the envelope.
     Ddl,
-    /// Of a later node: see `op` in the envelope.
+    /// An operation from a later release of Weft. See `op` in the envelope.
     Unknown,
 }
 
@@ -57,12 +57,12 @@ impl Change {
         }
     }
 
-    /// None only for some statements.
+    /// Returns the schema, which is `None` only for some statements.
     pub fn schema(&self) -> Option<&str> {
         self.envelope["source"]["db"].as_str()
     }
 
-    /// None only for some statements.
+    /// Returns the table, which is `None` only for some statements.
     pub fn table(&self) -> Option<&str> {
         self.envelope["source"]["table"].as_str()
     }
@@ -72,27 +72,28 @@ impl Change {
         self.envelope["key"].as_object()
     }
 
-    /// The row that an `Update` or `Delete` met.
+    /// Returns the row before an `Update` or `Delete`.
     pub fn before(&self) -> Option<&Row> {
         self.envelope["before"].as_object()
     }
 
-    /// The row that a `Create`, `Update` or `Read` leaves.
+    /// Returns the row after a `Create`, `Update` or `Read`.
     pub fn after(&self) -> Option<&Row> {
         self.envelope["after"].as_object()
     }
 }
 
-/// The changes of one answer that no `END` has followed yet. They are dropped with the answer.
+/// The changes that no `END` line has followed yet. They are discarded if the response stream ends.
 #[derive(Default)]
 pub(crate) struct OpenTransaction {
     changes: Vec<Change>,
 }
 
 impl OpenTransaction {
-    /// Gives a transaction for each `END` and `POSITION`.
+    /// Takes one line, and returns a transaction for each `END` and `POSITION` line.
     pub fn push(&mut self, text: &[u8]) -> Result<Option<Transaction>, Ending> {
-        // Passing over such a line could lose a row. Its text stays out of the log: it may be somebody's data.
+        // Skipping an invalid line could lose a row. Its text is not logged, because it may contain user
+        // data.
         let garbled = || Ending::broken("the node sent a line that is not a valid feed line");
         if text.trim_ascii().is_empty() {
             return Ok(None);

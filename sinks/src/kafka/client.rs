@@ -1,4 +1,5 @@
-//! The settings of librdkafka, what it reports, and what its errors mean. Source: its CONFIGURATION.md.
+//! Configures librdkafka, collects its delivery reports, and translates its errors into sink errors. Source:
+//! librdkafka's CONFIGURATION.md.
 
 use std::sync::{Condvar, Mutex, MutexGuard};
 use std::time::Duration;
@@ -13,16 +14,18 @@ use crate::SinkOptions;
 use crate::error::{Broker, SinkError};
 use crate::url::SinkUrl;
 
-/// Below that, the limit is the topic's, which only the broker knows.
+/// The client's limit on a message. The topic may have a lower limit, which only the broker knows.
 pub(super) const MESSAGE_BYTES_MAX: usize = 64 << 20;
-/// Of messages that travel together, and are refused together: under the 1 MiB that a topic takes as it comes.
+/// The limit on a record batch, which the broker accepts or rejects as a whole. It is below a topic's default
+/// limit of 1 MiB.
 pub(super) const RECORD_BATCH_BYTES_MAX: usize = 900_000;
-/// After so long the broker aborts a transaction. Until then one whose owner died without a successor holds readers up.
+/// The broker aborts a transaction after this time. Until then, the transaction of an owner that died without
+/// a successor blocks consumers.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(120);
-/// How often a wait looks whether anybody still wants its end.
+/// How often a wait checks whether its caller is still waiting.
 pub(super) const GLANCE: Duration = Duration::from_millis(50);
 
-/// Says whether the caller has gone.
+/// Returns whether the caller has stopped waiting.
 pub(super) type Abandoned<'a> = &'a dyn Fn() -> bool;
 
 pub(super) struct KafkaSettings {
@@ -30,7 +33,7 @@ pub(super) struct KafkaSettings {
     pub timeout: Duration,
     pub epoch: u64,
     pub exactly_once: bool,
-    /// The same for all owners of the feed: that is how each shuts out the one before.
+    /// All owners of the feed use the same id, so that each fences the previous one.
     pub transactional_id: String,
     pub positions_topic: String,
     first_host: String,
@@ -85,7 +88,7 @@ impl KafkaSettings {
             // Java's hash: other producers put the same key into the same partition.
             .set("partitioner", "murmur2_random")
             .set("compression.codec", "lz4")
-            // A batch comes at once, and its end should not wait for more.
+            // A batch is handed over all at once, so its last messages should not wait for more.
             .set("linger.ms", "2")
             .set("batch.size", RECORD_BATCH_BYTES_MAX.to_string())
             .set("message.max.bytes", MESSAGE_BYTES_MAX.to_string())
@@ -96,7 +99,7 @@ impl KafkaSettings {
             config.set("transactional.id", &self.transactional_id);
             config.set("transaction.timeout.ms", TRANSACTION_TIMEOUT.as_millis().to_string());
         } else {
-            // Else the messages behind a refused one would be written without it, and so before it.
+            // Otherwise the messages after a rejected one would be written before it.
             config.set("enable.gapless.guarantee", "true").set("message.timeout.ms", "0");
         }
         config
@@ -113,7 +116,7 @@ impl KafkaSettings {
         config
     }
 
-    /// A tool of Kafka's with its first arguments.
+    /// Returns the start of a command line for one of Kafka's tools.
     pub fn tool(&self, name: &str) -> String {
         format!("{name} --bootstrap-server {}", self.first_host)
     }
@@ -124,11 +127,12 @@ impl KafkaSettings {
         if topic != self.positions_topic {
             return create;
         }
-        // Compacted, the last progress stays however old it is. And it is read back by a client without gzip and zstd.
+        // Compaction keeps the last progress however old it is. Broker-side compression is off, because the
+        // client that reads it back lacks gzip and zstd.
         format!("{create} --partitions 1 --config cleanup.policy=compact --config compression.type=producer")
     }
 
-    /// What an error means for which no message is to blame.
+    /// Translates an error that was not caused by a particular message.
     pub fn failure(&self, code: Code, words: impl std::fmt::Display, topic: &str) -> SinkError {
         let (broker, id) = (&self.broker, &self.transactional_id);
         let said = broker.quote(words);
@@ -188,19 +192,20 @@ impl KafkaSettings {
 /// What librdkafka has reported from its threads.
 #[derive(Default)]
 pub(super) struct Reports {
-    /// Messages whose fate is known, since the producer was made.
+    /// How many messages have been delivered or have failed since the producer was created.
     pub settled: u64,
     /// The first message that failed: its index in the batch, and why.
     pub undelivered: Option<(usize, Code)>,
-    /// The last trouble of a connection. librdkafka tries again by itself, so this only explains a timeout.
+    /// The last connection error. librdkafka retries by itself, so this only explains a timeout.
     pub trouble: Option<String>,
     pub login_refused: Option<String>,
     pub all_brokers_down: bool,
-    /// The count of `settled` that somebody waits for: to wake them for each message would cost more than sending it.
+    /// The value of `settled` that a thread is waiting for. Waking it for each message would cost more than
+    /// sending the message.
     awaited: u64,
 }
 
-/// Hears the reports, and wakes whoever waits for them.
+/// Receives librdkafka's callbacks, and wakes the thread that waits for them.
 pub(super) struct Listener {
     broker: Broker,
     reports: Mutex<Reports>,
@@ -216,7 +221,7 @@ impl Listener {
         self.reports.lock().expect("nothing panics with the lock")
     }
 
-    /// Waits a glance at most for so many messages to be settled, or for one to fail.
+    /// Waits up to [`GLANCE`] until `settled` messages have been delivered, or one has failed.
     pub fn reports_at(&self, settled: u64) -> MutexGuard<'_, Reports> {
         let mut reports = self.reports();
         reports.awaited = settled;
@@ -226,7 +231,8 @@ impl Listener {
 }
 
 impl ClientContext for Listener {
-    /// It repeats each failed attempt to connect. What matters comes back as an error, with what it means.
+    /// Logs at debug level, because librdkafka reports every failed connection attempt. Important failures
+    /// are returned as errors.
     fn log(&self, _: RDKafkaLogLevel, facility: &str, line: &str) {
         tracing::debug!(facility, "librdkafka: {}", self.broker.quote(line));
     }
@@ -251,7 +257,7 @@ impl ProducerContext for Listener {
         let mut reports = self.reports();
         reports.settled += 1;
         if let Err((error, _)) = outcome {
-            // One failure takes the waiting messages along, and these may be reported before it.
+            // One failure also fails the queued messages, and those may be reported first.
             let code = error.rdkafka_error_code().unwrap_or(Code::Fail);
             if reports.undelivered.is_none_or(|(_, first)| is_consequence(first) && !is_consequence(code)) {
                 reports.undelivered = Some((index, code));
@@ -263,7 +269,7 @@ impl ProducerContext for Listener {
     }
 }
 
-/// Whether an error says no more than that there was another.
+/// Returns whether an error is only a consequence of an earlier one.
 pub(super) fn is_consequence(code: Code) -> bool {
     matches!(code, Code::PurgeQueue | Code::PurgeInflight | Code::Fatal | Code::State)
 }

@@ -1,13 +1,14 @@
-//! Kafka: an idempotent producer, at least once; with `exactly_once`, a transaction a batch, the progress in it.
+//! The Kafka sink. It delivers at least once with an idempotent producer. With `exactly_once`, each batch is
+//! a Kafka transaction that also stores the feed's progress.
 //!
-//! Calls of librdkafka block, and so does its end. So each publisher has a thread, which owns the producer and ends by
-//! itself once the publisher is dropped.
+//! Calls to librdkafka block, and so does its shutdown. Each publisher therefore has a thread, which owns the
+//! producer and exits once the publisher is dropped.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `client` | settings, what librdkafka reports, and what its errors mean |
-//! | `producer` | a batch, from the first message to the commit |
-//! | `positions` | the progress that was committed last |
+//! | `client` | The settings, reports and errors of librdkafka. |
+//! | `producer` | Sends and commits a batch. |
+//! | `positions` | Finds the last committed progress. |
 
 mod client;
 mod positions;
@@ -63,12 +64,12 @@ impl KafkaPublisher {
 
     async fn ask<T>(&self, order: impl FnOnce(Reply<T>) -> Order) -> Result<T, SinkError> {
         let (reply, answer) = oneshot::channel();
-        // If the thread has ended, the reply is dropped with the order.
+        // If the thread has ended, the reply channel is dropped with the request.
         let _ = self.orders.send(order(reply));
         self.outcome(answer).await
     }
 
-    /// Needs no timeout: each wait of the thread has one.
+    /// This needs no timeout, because each wait of the thread has one.
     async fn outcome<T>(&self, answer: oneshot::Receiver<Result<T, SinkError>>) -> Result<T, SinkError> {
         answer.await.map_err(|_| {
             self.broker.unreachable("was disconnected after a batch failed: Weft will reconnect")
@@ -94,7 +95,7 @@ impl Publisher for KafkaPublisher {
     }
 }
 
-/// Carries out orders until one fails, or nobody waits for them any more.
+/// Handles requests until one fails or the caller stops waiting.
 fn serve(settings: KafkaSettings, connected: Reply<()>, inbox: &mpsc::Receiver<Order>) {
     let mut producer = match FeedProducer::new(settings) {
         Ok(producer) => producer,
@@ -111,7 +112,8 @@ fn serve(settings: KafkaSettings, connected: Reply<()>, inbox: &mpsc::Receiver<O
             Order::Publish { messages, progress, reply } => {
                 let published = producer.publish(&messages, &progress, &|| reply.is_closed());
                 if published.is_err() {
-                    // Before the caller knows, and sends the batch again by another producer.
+                    // Purge the queue before the caller learns of the failure and resends the batch with
+                    // another producer.
                     producer.forget_unsent();
                 }
                 answer(reply, published)
@@ -121,7 +123,7 @@ fn serve(settings: KafkaSettings, connected: Reply<()>, inbox: &mpsc::Receiver<O
     producer.abort();
 }
 
-/// Whether it went well, and was heard.
+/// Sends the reply, and returns whether the request succeeded and the caller was still waiting.
 fn answer<T>(reply: Reply<T>, outcome: Result<T, SinkError>) -> bool {
     let well = outcome.is_ok();
     reply.send(outcome).is_ok() && well

@@ -1,7 +1,7 @@
-//! Finds the progress that was committed last, in the one partition of `weft.positions.FEED`.
+//! Finds a feed's last committed progress in the single partition of the Kafka topic `weft.positions.FEED`.
 //!
-//! A record there has the transactional id as its key and the progress as its value. The log does not end with the one
-//! that counts: behind it are its commit marker, and any number of aborted records with theirs.
+//! Each record has the transactional id as its key and the progress as its value. The wanted record is not
+//! the last in the log, because its commit marker and any number of aborted records follow it.
 
 use std::ops::Range;
 use std::thread;
@@ -14,22 +14,22 @@ use rdkafka::{Message as _, Offset, TopicPartitionList};
 use super::client::{Abandoned, GLANCE, KafkaSettings, Listener};
 use crate::error::SinkError;
 
-/// How many offsets are read first; each further look goes eight times as far back.
+/// How many offsets are read first. Each further attempt goes eight times as far back.
 const FIRST_LOOK: i64 = 16;
 
 /// The partition, as the search sees it.
 trait PositionLog {
     /// From the oldest offset to the high watermark.
     fn offsets(&mut self) -> Result<Range<i64>, SinkError>;
-    /// Where the oldest open transaction begins; the high watermark if there is none.
+    /// Returns where the oldest open transaction begins, or the high watermark if there is none.
     fn last_stable_offset(&mut self) -> Result<i64, SinkError>;
     /// The feed's last committed progress between `offset` and the last stable offset.
     fn last_from(&mut self, offset: i64) -> Result<Option<String>, SinkError>;
-    /// Lets time pass; fails if too much has.
+    /// Waits briefly, or fails if the search has taken too long.
     fn pause(&mut self) -> Result<(), SinkError>;
 }
 
-/// To be called once the old owner is shut out.
+/// Returns the last committed progress. Call it only after the previous owner has been fenced.
 pub(super) fn last_progress(
     settings: &KafkaSettings,
     abandoned: Abandoned,
@@ -44,7 +44,8 @@ pub(super) fn last_progress(
     let uncommitted = consumer(&settings.of_consumer("read_uncommitted"))?;
     let mut topic = PositionsTopic { settings, committed, uncommitted, abandoned, began: Instant::now() };
     let found = search(&mut topic);
-    // A consumer takes its time to close, the more if the broker hangs. Without a thread it is closed here.
+    // Closing a consumer is slow, especially if the broker hangs. If no thread can be started, it is closed
+    // on this one.
     let consumers = (topic.committed, topic.uncommitted);
     let _ = thread::Builder::new().name("kafka-close".to_owned()).spawn(move || drop(consumers));
     found
@@ -68,7 +69,8 @@ fn search(log: &mut impl PositionLog) -> Result<Option<String>, SinkError> {
     Ok(None)
 }
 
-/// Which end of the log a consumer is told depends on its isolation level, so there is one of each.
+/// The positions topic. It has one consumer for each isolation level, because the end offset that a consumer
+/// sees depends on that level.
 struct PositionsTopic<'a> {
     settings: &'a KafkaSettings,
     committed: BaseConsumer<Listener>,
@@ -156,7 +158,7 @@ mod tests {
         Committed,
         /// An aborted record, a marker, or a gap that compaction left.
         Unseen,
-        /// Is committed at the third pause.
+        /// A record that is committed at the third pause.
         Open,
     }
 

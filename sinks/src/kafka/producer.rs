@@ -1,4 +1,5 @@
-//! A batch, from its first message to the commit. Everything here blocks.
+//! Sends a batch of messages to Kafka, and commits it with the feed's progress. All functions in this module
+//! block.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,11 +17,12 @@ use super::positions;
 use crate::error::SinkError;
 use crate::{Message, timeout_for};
 
-/// How long brokers that all refuse are tried. One attempt is too few: a name may have another address that answers.
+/// How long to keep trying while all brokers refuse connections. One attempt is too few, because a host name
+/// may have another address that works.
 const REFUSING_MAX: Duration = Duration::from_secs(2);
-/// For what is done after a failure. The next owner aborts the transaction anyway.
+/// The time limit for cleaning up after a failure. The next owner aborts the transaction anyway.
 const TIDYING_MAX: Duration = Duration::from_secs(2);
-/// Stands for the progress where a message has its index.
+/// Identifies the progress record in delivery reports, in place of a message's index.
 const PROGRESS: usize = usize::MAX;
 
 type IndexedRecord<'a> = BaseRecord<'a, [u8], [u8], usize>;
@@ -28,9 +30,9 @@ type IndexedRecord<'a> = BaseRecord<'a, [u8], [u8], usize>;
 pub(super) struct FeedProducer {
     settings: KafkaSettings,
     producer: ThreadedProducer<Listener>,
-    /// Topics that were seen to be there, and how many partitions each had.
+    /// The topics that are known to exist, with their numbers of partitions.
     topics: HashMap<Arc<str>, usize>,
-    /// Messages that librdkafka has taken, since it was made.
+    /// How many messages librdkafka has accepted since the producer was created.
     sent: u64,
     in_transaction: bool,
 }
@@ -42,7 +44,7 @@ impl FeedProducer {
         Ok(FeedProducer { settings, producer, topics: HashMap::new(), sent: 0, in_transaction: false })
     }
 
-    /// Waits for the first answer of a broker.
+    /// Waits for the first response of a broker.
     pub fn reach(&self, abandoned: Abandoned) -> Result<(), SinkError> {
         let began = Instant::now();
         while self.producer.client().fetch_cluster_id(GLANCE).is_none() {
@@ -70,7 +72,7 @@ impl FeedProducer {
                 self.settings.creation_of(&topic)
             )));
         }
-        // An owner that has given up must not shut out its successor.
+        // An owner that has given up must not fence its successor.
         if abandoned() {
             return Err(self.silence());
         }
@@ -96,7 +98,8 @@ impl FeedProducer {
             let mut record =
                 IndexedRecord::with_opaque_to(&message.topic, index).headers(header("id", &message.id));
             (record.key, record.payload) = (message.key.as_deref(), message.value.as_deref());
-            // Statements, ends and the rows of a table without a primary key keep their order only in one partition.
+            // Statements, END lines and the rows of a table without a primary key keep their order only
+            // within one partition.
             record.partition = message.key.is_none().then_some(0);
             self.send(record, messages, abandoned)?;
             self.sent += 1;
@@ -105,8 +108,9 @@ impl FeedProducer {
         if self.settings.exactly_once { self.commit(progress, abandoned) } else { Ok(()) }
     }
 
-    /// Only once all messages have arrived: so even a progress that is aborted is never ahead of them, and who takes
-    /// over has no failed batches to read back through.
+    /// Writes the progress and commits. It runs only after all messages have been delivered, so even an
+    /// aborted progress record is never ahead of them, and a successor has no failed batches to read back
+    /// through.
     fn commit(&mut self, progress: &str, abandoned: Abandoned) -> Result<(), SinkError> {
         let record = IndexedRecord::with_opaque_to(&self.settings.positions_topic, PROGRESS)
             .partition(0)
@@ -116,7 +120,8 @@ impl FeedProducer {
         self.send(record, &[], abandoned)?;
         self.sent += 1;
         self.await_settled(self.sent, &[], abandoned)?;
-        // The last report is heard a moment before it is counted, and a commit that finds one open sleeps 100 ms.
+        // The last report arrives just before librdkafka counts it, and a commit that finds one outstanding
+        // sleeps for 100 ms.
         self.await_empty_queue(GLANCE);
         self.producer.commit_transaction(self.settings.timeout).map_err(|error| self.failure(&error, &[]))?;
         self.in_transaction = false;
@@ -127,7 +132,7 @@ impl FeedProducer {
         self.producer.purge(PurgeConfig::default().queue().inflight().non_blocking());
     }
 
-    /// Ends an open transaction, behind which `read_committed` consumers wait.
+    /// Aborts an open transaction, which would block `read_committed` consumers.
     pub fn abort(&self) {
         if self.in_transaction {
             let _ = self.producer.abort_transaction(TIDYING_MAX);
@@ -148,7 +153,7 @@ impl FeedProducer {
         Ok(found.partitions().len())
     }
 
-    /// Hands a record to librdkafka, and waits while that has no room for it.
+    /// Hands a record to librdkafka, and waits while its queue is full.
     fn send(
         &self,
         mut record: IndexedRecord,
@@ -179,7 +184,7 @@ impl FeedProducer {
         }
     }
 
-    /// Waits until so many messages have arrived, for as long as some do.
+    /// Waits until `count` messages have been delivered. The timeout restarts with each delivery.
     fn await_settled(&self, count: u64, messages: &[Message], abandoned: Abandoned) -> Result<(), SinkError> {
         let largest = messages.iter().map(size_of_message).max().unwrap_or(0);
         let timeout = timeout_for(self.settings.timeout, largest);
@@ -210,7 +215,7 @@ impl FeedProducer {
         }
     }
 
-    /// Why no answer came, as far as that is known.
+    /// Returns the best known reason why the broker did not respond.
     fn silence(&self) -> SinkError {
         let (broker, reports) = (&self.settings.broker, self.producer.context().reports());
         match (&reports.login_refused, &reports.trouble) {
@@ -220,7 +225,8 @@ impl FeedProducer {
         }
     }
 
-    /// Finds the cause of `error`: after the first failure every call fails, and says little.
+    /// Finds the root cause of `error`. After the first failure, every call fails with an uninformative
+    /// error.
     fn failure(&self, error: &KafkaError, messages: &[Message]) -> SinkError {
         self.forget_unsent();
         self.await_empty_queue(TIDYING_MAX);
@@ -238,7 +244,8 @@ impl FeedProducer {
             return settings.failure(code, code, &settings.positions_topic);
         };
         let (topic, bytes) = (&message.topic, size_of_message(message));
-        // The broker refuses all that came together. So a message is known to be the one only if it came alone.
+        // The broker rejects a whole record batch, so a message is known to be the cause only if it was sent
+        // alone.
         let index = (messages.len() == 1 || bytes > RECORD_BATCH_BYTES_MAX).then_some(index);
         let why = match code {
             Code::MessageSizeTooLarge | Code::MessageBatchTooLarge => format!(

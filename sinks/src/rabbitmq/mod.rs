@@ -1,7 +1,9 @@
-//! RabbitMQ: persistent messages on one channel, each confirmed, and returned if no queue takes it. At least once.
+//! The RabbitMQ sink. It delivers at least once, as persistent messages on one channel with publisher
+//! confirms. The broker returns a message that no queue accepts.
 //!
-//! The first message of a routing key is confirmed before anything else is sent. So a table without a queue costs one
-//! message a try, and a queue that is bound in the middle of a batch does not get later changes before earlier ones.
+//! The first message of a routing key is confirmed before anything else is sent. A table without a queue
+//! therefore costs one message per attempt, and a queue that is bound in the middle of a batch does not get
+//! later changes before earlier ones.
 
 mod reactor;
 
@@ -23,9 +25,9 @@ use crate::socket::{self, Hangup};
 use crate::url::SinkUrl;
 use crate::{Message, Publisher, SinkOptions, timeout_for};
 
-/// Enough to keep the broker at work while it syncs its disk.
+/// The limit on unconfirmed messages. It is enough to keep the broker busy while it syncs its disk.
 const UNCONFIRMED_MAX: usize = 2_000;
-/// Of a name or an id. Source of this and the numbers below: AMQP 0-9-1.
+/// The size limit of a name or an id. This and the numbers below are from AMQP 0-9-1.
 const SHORT_STRING_BYTES_MAX: usize = 255;
 const PERSISTENT: u8 = 2;
 const REPLY_SUCCESS: u16 = 200;
@@ -37,25 +39,25 @@ const NOT_ALLOWED: u16 = 530;
 pub(crate) struct RabbitMqPublisher {
     exchange: Exchange,
     channel: Channel,
-    /// None once it is dropped.
+    /// This is `None` only while the publisher is being dropped.
     line: Option<(Connection, Hangup)>,
     /// A batch was begun and not confirmed.
     unfinished: bool,
-    /// The routing keys whose last message a queue has taken.
+    /// The routing keys whose last message was accepted by a queue.
     routed: HashSet<Arc<str>>,
-    /// What is left of the last batch, if the broker turned messages down.
+    /// The messages of the last batch that must be sent again, if the broker rejected some.
     unsent: Option<Vec<Message>>,
     timeout: Duration,
 }
 
-/// What the broker has said so far about one batch.
+/// The broker's confirms and rejections so far for one batch.
 struct BatchOutcome<'a> {
     messages: &'a [Message],
-    /// With the index of each message, and the time that it may take.
+    /// The pending confirms, each with its message's index and its timeout.
     unconfirmed: VecDeque<(usize, PublisherConfirm, Duration)>,
-    /// For each routing key, the index of its first message that was turned down.
+    /// For each routing key, the index of its first rejected message.
     turned_down: HashMap<&'a str, usize>,
-    /// Why the first one was.
+    /// The error for the first rejected message.
     error: Option<SinkError>,
 }
 
@@ -66,8 +68,9 @@ impl BatchOutcome<'_> {
         self.error.get_or_insert(error);
     }
 
-    /// What is left when so many messages were sent. The later messages of a routing key follow the one that was
-    /// turned down even if they were taken, or that one would end up as the last change of its row.
+    /// Returns the messages to send again after the first `sent` were sent. These include accepted messages
+    /// that follow a rejected one with the same routing key, because the rejected one would otherwise end up
+    /// as the last change of its row.
     fn unsent(&self, sent: usize) -> Vec<Message> {
         let is_left = |(index, message): &(usize, &Message)| {
             *index >= self.turned_down.get(&*message.topic).copied().unwrap_or(sent)
@@ -76,7 +79,7 @@ impl BatchOutcome<'_> {
     }
 }
 
-/// Where the messages go, as errors speak of it.
+/// The exchange that receives the messages, with what error messages need to describe it.
 struct Exchange {
     broker: Broker,
     virtual_host: String,
@@ -85,7 +88,7 @@ struct Exchange {
 
 impl RabbitMqPublisher {
     pub async fn connect(url: &SinkUrl, options: &SinkOptions, timeout: Duration) -> Result<Self, SinkError> {
-        // What the url leaves out is as RabbitMQ comes: the user guest, and the virtual host /.
+        // Parts that the URL omits have RabbitMQ's defaults: the user guest and the virtual host /.
         let mut login = AMQPUri::default();
         let user = &mut login.authority.userinfo;
         user.username = url.user.clone().unwrap_or(user.username.clone());
@@ -112,7 +115,7 @@ impl RabbitMqPublisher {
             let connection = reactor::log_in(socket, login, properties).await?;
             let channel = connection.create_channel().await?;
             channel.confirm_select(ConfirmSelectOptions::default()).await?;
-            // The default exchange is always there, and may not be asked for.
+            // The default exchange always exists, and must not be declared.
             if !exchange.name.is_empty() {
                 let only_ask = ExchangeDeclareOptions { passive: true, ..ExchangeDeclareOptions::default() };
                 let name = exchange.name.as_str().into();
@@ -149,7 +152,8 @@ impl RabbitMqPublisher {
             match self.within(timeout, self.send(message, value)).await? {
                 Ok(confirm) => outcome.unconfirmed.push_back((sent - 1, confirm, timeout)),
                 Err(error) => {
-                    // This error says only that the channel is closed. Why, an earlier message was told.
+                    // This error says only that the channel is closed. The confirm of an earlier message has
+                    // the cause.
                     self.confirm_until(0, &mut outcome).await?;
                     return Err(self.exchange.failure(&error, messages));
                 }
@@ -175,7 +179,7 @@ impl RabbitMqPublisher {
         self.channel.basic_publish(exchange, routing_key, mandatory, value, properties).await
     }
 
-    /// Waits for the oldest confirms, until no more than `left` are open.
+    /// Waits for the oldest confirms, until at most `left` are pending.
     async fn confirm_until(&self, left: usize, outcome: &mut BatchOutcome<'_>) -> Result<(), SinkError> {
         let messages = outcome.messages;
         while outcome.unconfirmed.len() > left
@@ -188,7 +192,8 @@ impl RabbitMqPublisher {
                     Confirmation::Nack(returned) => (false, returned),
                     Confirmation::NotRequested => (false, None),
                 };
-            // Not always the message of this confirm: one answer may confirm many.
+            // The returned message is not always the one for this confirm, because one reply may confirm
+            // many.
             if let Some(returned) = returned {
                 let routing_key = returned.delivery.routing_key.as_str();
                 let error = self.exchange.unrouted(routing_key);
@@ -236,7 +241,8 @@ impl Publisher for RabbitMqPublisher {
 }
 
 impl Drop for RabbitMqPublisher {
-    /// Takes leave, so that the broker logs no warning; but the rest of an unfinished batch is cut off at once.
+    /// Closes the connection cleanly, so that the broker logs no warning. During an unfinished batch, it cuts
+    /// the connection at once.
     fn drop(&mut self) {
         if let Some((connection, hangup)) = self.line.take()
             && !self.unfinished

@@ -1,5 +1,7 @@
-//! Lets lapin run on a connection that `socket` has made. It takes only the type of stream that its reactor names, and
-//! its own TLS would bring a dozen crates for client certificates in PKCS #12.
+//! Lets lapin, the AMQP client, use a connection that `socket` has opened.
+//!
+//! lapin accepts only the stream type that its reactor names, and its own TLS support would add a dozen
+//! crates for client certificates in PKCS #12.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Child processes that never outlive the test.
+//! Runs brokers for tests as child processes that never outlive the test.
 
 use std::fs::File;
 use std::os::unix::process::CommandExt;
@@ -35,7 +35,7 @@ pub(super) struct ChildProcess {
 }
 
 impl ChildProcess {
-    /// What it prints goes into `log`, which begins anew.
+    /// Starts the command, and writes its output to `log`, which is truncated first.
     pub fn spawn(mut command: Command, log: PathBuf) -> ChildProcess {
         let output = File::create(&log).expect("the log can be written");
         command.stdin(Stdio::null()).stderr(output.try_clone().expect("a file can be shared")).stdout(output);
@@ -52,7 +52,7 @@ impl ChildProcess {
         ChildProcess { child, log, _parent: parent }
     }
 
-    /// Waits until `ready` says so of what it has printed.
+    /// Waits until `ready` accepts the child's output so far.
     pub fn wait_until(&mut self, ready: impl Fn(&str) -> bool) {
         let began = Instant::now();
         loop {
@@ -69,7 +69,7 @@ impl ChildProcess {
         }
     }
 
-    /// Returns when all its threads stand still.
+    /// Suspends the child, and returns once all its threads have stopped.
     pub fn freeze(&self) {
         let pid = Pid::from_child(&self.child);
         kill_process(pid, Signal::STOP).expect("a child that is not reaped takes signals");

@@ -1,5 +1,7 @@
-//! librdkafka's mock cluster. It speaks the protocol, and can be made to fail; but it shows aborted messages to every
-//! consumer, shuts no producer out, has no SASL, and keeps only the last 5 MiB of a partition.
+//! A Kafka for tests, based on librdkafka's mock cluster.
+//!
+//! The mock speaks the protocol and can be made to fail. Unlike Kafka, it shows aborted messages to every
+//! consumer, fences no producer, has no SASL, and keeps only the last 5 MiB of a partition.
 
 use std::sync::mpsc::{Sender, channel};
 use std::thread;
@@ -21,7 +23,8 @@ type Errand = Box<dyn FnOnce(&MockCluster<'static, DefaultProducerContext>) + Se
 /// Three brokers on loopback, which other processes reach too.
 #[derive(Debug)]
 pub struct MockKafka {
-    /// The cluster may not leave its thread, which ends with this channel.
+    /// Sends tasks to the thread that owns the cluster, which is not `Send`. The thread exits when this
+    /// channel closes.
     errands: Sender<Errand>,
 }
 
@@ -31,7 +34,7 @@ pub struct KafkaRecord {
     pub partition: i32,
     pub key: Option<String>,
     pub value: Option<String>,
-    /// The header of that name.
+    /// The value of the header `id`.
     pub id: Option<String>,
 }
 
@@ -69,7 +72,7 @@ impl MockKafka {
         self.with(|cluster| cluster.broker_up(ALL_BROKERS)).expect("the brokers are there");
     }
 
-    /// For all else that the mock can do: errors for requests, slow answers.
+    /// Runs a function on the mock cluster, for example to inject errors or delays.
     pub fn with<T: Send + 'static>(
         &self,
         errand: impl FnOnce(&MockCluster<'static, DefaultProducerContext>) -> T + Send + 'static,
@@ -81,7 +84,7 @@ impl MockKafka {
         answer.recv().expect("the cluster runs")
     }
 
-    /// All that a topic holds, partition by partition, each in its order.
+    /// Returns all records of a topic, ordered by partition and offset.
     pub fn records(&self, topic: &str) -> Vec<KafkaRecord> {
         self.read(topic).unwrap_or_else(|error| panic!("cannot read {topic}: {error}"))
     }

@@ -1,7 +1,8 @@
-//! Brokers for tests: Debian's Redis and RabbitMQ as children on free loopback ports, which die with the test however
-//! it ends, and librdkafka's mock cluster inside the test's own process.
+//! Brokers for tests. Debian's Redis and RabbitMQ run as child processes on free loopback ports, and die with
+//! the test however it ends. librdkafka's mock cluster runs inside the test's process.
 //!
-//! Starting, killing and restarting block until they are done. Whatever goes wrong panics, and says what was seen.
+//! Starting, killing and restarting block until they are done. Any failure panics with a description of what
+//! was observed.
 
 mod child;
 #[cfg(feature = "kafka")]

@@ -1,4 +1,5 @@
-//! Free loopback ports. Range and lock files are those of `cluster-tests`, so that neither takes the other's.
+//! Reserves free loopback ports for tests. It uses the same range and lock files as `cluster-tests`, so that
+//! the two never take the same port.
 
 use std::fs::File;
 use std::net::{Ipv4Addr, TcpListener};

@@ -1,4 +1,4 @@
-//! Debian's RabbitMQ.
+//! Runs Debian's RabbitMQ as a child process for tests.
 
 use std::net::{Ipv4Addr, TcpStream};
 use std::process::Command;
@@ -11,9 +11,9 @@ use tempfile::TempDir;
 use super::child::{ChildProcess, is_installed};
 use super::port::FreePort;
 
-/// Not the one on the PATH, which changes the user and the directories.
+/// The script on the `PATH` is not used, because it changes the user and the directories.
 const PROGRAM: &str = "/usr/lib/rabbitmq/bin/rabbitmq-server";
-/// One thread of each kind, none of which spins; and Erlang's own port on loopback too.
+/// Gives Erlang few threads, without busy waiting, and binds its distribution port to loopback.
 const ERLANG: &str = "+S 1 +SDcpu 1 +SDio 2 +sbwt none +sbwtdcpu none +sbwtdio none -noinput -start_epmd false \
                       -kernel inet_dist_use_interface {127,0,0,1}";
 
@@ -39,7 +39,7 @@ pub struct QueuedMessage {
 }
 
 impl RabbitMqServer {
-    /// None: it is not installed, and the test has said that it is skipped.
+    /// Starts a server. Returns `None`, and prints that the test is skipped, if RabbitMQ is not installed.
     pub fn start() -> Option<RabbitMqServer> {
         RabbitMqServer::start_with("")
     }
@@ -96,7 +96,8 @@ impl RabbitMqServer {
             .env("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", ERLANG)
             .env("ERL_EPMD_ADDRESS", "127.0.0.1")
             .env("ERL_EPMD_PORT", self.epmd_port.number().to_string())
-            // With this the script becomes the server. Else it starts a child, which our signals miss.
+            // With this setting the script execs the server. Otherwise it starts a child, which our signals
+            // would miss.
             .env("RABBITMQ_ALLOW_INPUT", "true");
         let mut process = ChildProcess::spawn(command, inside("log"));
         process.wait_until(|printed| printed.contains("Server startup complete"));
@@ -132,7 +133,7 @@ impl RabbitMqServer {
         .await;
     }
 
-    /// Takes all that is in a queue out of it, the oldest first.
+    /// Removes and returns all messages of a queue, oldest first.
     pub async fn take(&self, queue: &str) -> Vec<QueuedMessage> {
         self.on_channel(async |channel| {
             let mut messages = Vec::new();

@@ -1,4 +1,4 @@
-//! Debian's Redis.
+//! Runs Debian's Redis as a child process for tests.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -21,7 +21,7 @@ pub struct RedisServer {
 }
 
 impl RedisServer {
-    /// None: it is not installed, and the test has said that it is skipped.
+    /// Starts a server. Returns `None`, and prints that the test is skipped, if Redis is not installed.
     pub fn start() -> Option<RedisServer> {
         RedisServer::start_with(&[])
     }

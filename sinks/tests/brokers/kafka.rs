@@ -1,5 +1,5 @@
-//! Against the mock cluster, which hides no aborted message and shuts nobody out: where a broker would refuse, the mock
-//! is told to.
+//! Tests the Kafka sink against librdkafka's mock cluster. The mock hides no aborted messages and fences no
+//! producers, so the tests inject the errors that a real broker would return.
 
 use std::time::{Duration, Instant};
 
@@ -98,8 +98,8 @@ async fn a_batch_goes_on_in_order_when_the_brokers_are_back() {
     publisher.publish(&batch[..10], "").await.unwrap();
     kafka.restart();
     publisher.publish(&batch[10..500], "").await.unwrap();
-    // Alone: outside a transaction the mock checks no sequence numbers, and would take a request that is under way
-    // behind the one that fails.
+    // Send this message alone. Outside a transaction the mock checks no sequence numbers, and would accept a
+    // request that is in flight after the failing one.
     fail_next(&kafka, Request::Produce, Answer::RD_KAFKA_RESP_ERR_NOT_ENOUGH_REPLICAS);
     publisher.publish(&batch[500..501], "").await.unwrap();
     publisher.publish(&batch[501..], "").await.unwrap();

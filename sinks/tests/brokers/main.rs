@@ -1,4 +1,4 @@
-//! Each sink against its broker.
+//! Tests each sink against its broker. This file has the shared helpers.
 
 #![allow(clippy::unwrap_used)]
 
@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use weft_sinks::testing::FreePort;
 use weft_sinks::{Message, Publisher, SinkError, SinkOptions, connect};
 
-/// Is in no error.
+/// This must never appear in an error.
 const PASSWORD: &str = "sesame";
 /// For publishers that are to run into their timeout.
 const SHORT: Duration = Duration::from_secs(2);
@@ -70,7 +70,8 @@ async fn impatient(options: &SinkOptions) -> Result<Box<dyn Publisher>, SinkErro
     Ok(publisher)
 }
 
-/// The same at a sound broker, which on a busy machine may miss the short timeout too. It has published `first`.
+/// Returns a publisher with a short timeout that has published `first`. On a busy machine, even a healthy
+/// broker may miss that timeout at first.
 async fn impatient_once_served(options: &SinkOptions, first: &[Message]) -> Box<dyn Publisher> {
     let began = Instant::now();
     loop {
@@ -89,7 +90,8 @@ async fn impatient_once_served(options: &SinkOptions, first: &[Message]) -> Box<
     }
 }
 
-/// Holds that it failed in that way, in one line that has the words, says where, and has no password.
+/// Asserts that the call failed in the expected way, with a one-line error that has the expected words, names
+/// the broker, and has no password.
 #[track_caller]
 fn assert_fails<T>(outcome: Result<T, SinkError>, kind: &str, words: &str) -> SinkError {
     let Err(error) = outcome else { panic!("it went well, where {kind} with \"{words}\" was expected") };

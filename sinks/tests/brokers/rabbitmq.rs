@@ -1,4 +1,5 @@
-//! A start takes seconds of CPU, so the cases share a broker.
+//! Tests the RabbitMQ sink against a real broker. The cases share one, because starting it takes seconds of
+//! CPU time.
 
 use std::time::Instant;
 

@@ -1,3 +1,5 @@
+//! Tests the Redis sink against a real server.
+
 use std::time::{Duration, Instant};
 
 use weft_sinks::SinkOptions;
@@ -38,7 +40,7 @@ async fn the_last_to_recover_owns_the_feed_whatever_its_epoch() {
     let Some(server) = RedisServer::start() else { return };
     let options = options(&server.url());
     let (mut owner, _) = take_over(&options, 7).await.unwrap();
-    // A successor; the same one again; and one of a site that has begun anew.
+    // A successor, the same owner again, and an owner at a site whose epochs have restarted.
     for (number, epoch) in [8, 8, 1].into_iter().enumerate() {
         let (successor, _) = take_over(&options, epoch).await.unwrap();
         assert_fails(owner.publish(&rows("a", 9..10), "stale").await, "Fenced", &format!("epoch {epoch}"));

@@ -1,3 +1,5 @@
+//! Tests the webhook sink against a small HTTP server.
+
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
@@ -11,7 +13,8 @@ use crate::{Certificate, PASSWORD, assert_fails, options, publish, rows, take_ov
 /// Heads and bodies.
 type Requests = Arc<Mutex<Vec<(String, String)>>>;
 
-/// Answers each request with `status`, which may have headers behind it, and `body`. Gives its address.
+/// Starts a server that replies to each request with `status`, which may be followed by headers, and `body`.
+/// Returns its address and the requests.
 async fn listen(status: &str, body: &str, tls: Option<TlsAcceptor>) -> (String, Requests) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (address, requests) = (listener.local_addr().unwrap().to_string(), Requests::default());

@@ -1,3 +1,5 @@
+//! Tests that a reader continues at another site.
+
 use std::time::Duration;
 
 use serde_json::json;

@@ -1,3 +1,5 @@
+//! Tests how a reader handles errors, failing nodes and invalid settings.
+
 use std::time::Duration;
 
 use tokio::process::Command;
@@ -90,7 +92,7 @@ async fn the_token_follows_no_redirect() {
     assert!(other.requests().is_empty());
 }
 
-/// In a process of its own, as the environment is that of all tests.
+/// This runs in a child process, because all tests share the environment.
 #[tokio::test]
 async fn the_token_goes_to_no_proxy() {
     let proxy = Node::start([]).await;

@@ -1,4 +1,4 @@
-//! Both clients against nodes that answer by a script.
+//! Tests the Rust and Python feed clients against scripted nodes.
 
 #![allow(clippy::unwrap_used)]
 

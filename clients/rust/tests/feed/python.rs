@@ -1,4 +1,4 @@
-//! The Python client is tested from here, so that one command tests everything.
+//! Runs the Python client's tests, so that one command tests both clients.
 
 use std::fs;
 use std::path::Path;

@@ -1,3 +1,5 @@
+//! Tests how a reader receives transactions and positions.
+
 use std::time::Duration;
 
 use serde_json::json;
@@ -14,7 +16,7 @@ async fn rows_and_statements_come_exactly_and_what_is_unknown_is_ignored() {
     let bytewise = lines.bytes().fold(stream(&[position("p0")]), |script, byte| script.chunk([byte]));
     let mut feed = Node::start([bytewise]).await.feed();
     assert_eq!(told(&mut feed, 1).await, ["p0[]"]);
-    // Spawned, as that takes a future that can be sent.
+    // Spawning checks that the future is `Send`.
     let changes = tokio::spawn(async move { feed.next().await }).await.unwrap().unwrap().changes;
     let ops: Vec<Op> = changes.iter().map(|change| change.op()).collect();
     assert_eq!(ops, [Op::Create, Op::Ddl, Op::Update, Op::Delete, Op::Read, Op::Truncate, Op::Unknown]);
@@ -83,7 +85,8 @@ async fn a_quiet_feed_tells_its_position_when_it_has_moved() {
     let script = stream(&[position("p0"), position("p0"), position("p1")]);
     let mut feed = Node::start([script]).await.feed().idle(Duration::from_millis(10));
     assert_eq!(told(&mut feed, 1).await, ["p0[]"]);
-    // Here and not at the node: a reader that is late gets lines together, however far apart they were sent.
+    // The sleep is in the reader and not in the node, because a late reader gets lines together, however far
+    // apart they were sent.
     sleep(Duration::from_millis(20)).await;
     assert_eq!(told(&mut feed, 1).await, ["p1[]"]);
 }

@@ -1,4 +1,4 @@
-//! Nodes on loopback that answer by a script, and the lines that they say.
+//! Fake nodes on loopback that respond from a script, and helpers that build their feed lines.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -12,7 +12,7 @@ use weft_client::{Error, Feed, Transaction};
 pub const HEAD: &str =
     "HTTP/1.1 200 OK\r\nContent-Type: application/x-ndjson\r\nTransfer-Encoding: chunked\r\n\r\n";
 pub const DEADLINE: Duration = Duration::from_secs(60);
-/// For readers that are to leave a silent node, but not a sound one on a busy machine.
+/// A silence limit that detects a silent node, but tolerates a healthy one on a busy machine.
 pub const SILENCE_MS: u64 = 5_000;
 pub const SILENCE: Duration = Duration::from_millis(SILENCE_MS);
 
@@ -23,7 +23,7 @@ pub enum Step {
     Silence,
 }
 
-/// One answer. The connection is closed behind its last step.
+/// One response. The connection is closed after its last step.
 #[derive(Clone, Debug, Default)]
 pub struct Script(Vec<Step>);
 
@@ -125,7 +125,7 @@ impl Node {
     }
 }
 
-/// The url of a port that refuses, and the socket that keeps others from getting it meanwhile.
+/// Returns the URL of a port that refuses connections, and the socket that reserves the port.
 pub fn dead_node() -> (String, TcpSocket) {
     let held = TcpSocket::new_v4().unwrap();
     held.bind(([127, 0, 0, 1], 0).into()).unwrap();
