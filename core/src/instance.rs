@@ -57,6 +57,20 @@ impl InstanceId {
     }
 }
 
+/// One direction of a channel, between two instances that are given by their full names.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
+pub struct DirectionName {
+    pub channel: String,
+    pub from: String,
+    pub to: String,
+}
+
+impl fmt::Display for DirectionName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} from {} to {}", self.channel, self.from, self.to)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

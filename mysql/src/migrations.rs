@@ -13,9 +13,9 @@ use weft_actors::ports::SourceError;
 use weft_core::ddl::objects::signature::shortened;
 use weft_core::ddl::origin::StatementId;
 use weft_core::hold::approval::{Approval, ApprovalState, RENEWED_WITHIN_S};
+use weft_core::instance::DirectionName;
 use weft_core::instance::InstanceId;
 use weft_core::scn::{LogPosition, Scn};
-use weft_core::site::DirectionName;
 use weft_core::time::Micros;
 
 use super::ask::Ask;

@@ -4,7 +4,7 @@
 
 use mysql_async::Error;
 use weft_core::hold::line::LineId;
-use weft_core::site::DirectionName;
+use weft_core::instance::DirectionName;
 
 use super::ask::Ask;
 use super::conn::Conn;

@@ -22,8 +22,8 @@ use futures::future::{BoxFuture, join_all, try_join_all};
 use tokio::time::{Instant, sleep, sleep_until};
 use weft_actors::arrival::{ArrivalProbe, arrival};
 use weft_actors::board::Board;
+use weft_core::instance::DirectionName;
 use weft_core::scn::Scn;
-use weft_core::site::DirectionName;
 
 use request::{BarrierReply, BarrierRequest, BarrierSites, SeenCommits};
 pub use route::Route;

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use weft_actors::copier::report::PlannedTable;
 use weft_actors::copier::sites::{CopyRequest, CopySites, TableQuestion, other_release};
 use weft_actors::node::fill::CopyError;
-use weft_core::site::DirectionName;
+use weft_core::instance::DirectionName;
 use weft_core::tables::{TableFilter, TableName};
 use weft_mysql::apply::table_session::TableSession;
 

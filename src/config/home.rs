@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use weft_core::home::{BUCKETS_MAX, BucketRule, BucketSet, KeyColumns, NotBuckets};
-use weft_core::site::DirectionName;
+use weft_core::instance::DirectionName;
 use weft_core::tables::TableName;
 
 use super::error::ConfigProblem;

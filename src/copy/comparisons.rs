@@ -9,8 +9,8 @@ use weft_actors::copier::ports::{ComparedScope, CopyComparisons, CopyFuture, Rep
 use weft_actors::node::fill::CopyError;
 use weft_core::copy::deletes::{DeletedBy, SurplusRows};
 use weft_core::copy::job::TableJob;
+use weft_core::instance::DirectionName;
 use weft_core::repair::Authority;
-use weft_core::site::DirectionName;
 use weft_core::tables::TableName;
 use weft_core::verify::SurveyCursor;
 

@@ -7,8 +7,8 @@ use weft_core::copy::job::{CopyTerms, TableJob};
 use weft_core::copy::moves::TableMoves;
 use weft_core::copy::pair::TablePair;
 use weft_core::filter::transform::Transforms;
+use weft_core::instance::DirectionName;
 use weft_core::scn::Scn;
-use weft_core::site::DirectionName;
 use weft_core::tables::{TableFilter, TableName};
 
 use super::instance::ServedInstance;

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use weft_core::copy::job::CopyTerms;
 use weft_core::copy::safety::hides_data;
 use weft_core::filter::transform::TableTransform;
-use weft_core::site::DirectionName;
+use weft_core::instance::DirectionName;
 use weft_core::tables::{TableFilter, TableName, may_be_chosen};
 
 use crate::config::{Channel, Deployment, Direction};

@@ -6,8 +6,8 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep_until};
 use weft_actors::arrival::{ArrivalProbe, SourceEpochs, arrival_everywhere, current_epochs};
+use weft_core::instance::DirectionName;
 use weft_core::scn::Scn;
-use weft_core::site::DirectionName;
 
 use super::scope::TableScope;
 use super::sites::{RepairAnswer, RepairError, RepairRequest, RepairSites};

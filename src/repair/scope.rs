@@ -1,7 +1,7 @@
 //! Finds all instances that have a copy of a table, across channels. A repaired row reaches all of them,
 //! whichever channel the operator named.
 
-use weft_core::site::DirectionName;
+use weft_core::instance::DirectionName;
 use weft_core::tables::TableName;
 
 use super::sites::RepairError;

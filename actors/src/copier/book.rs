@@ -10,10 +10,10 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use weft_core::copy::job::{CopyStep, StoredJob, TableJob};
 use weft_core::copy::rate::RowRate;
+use weft_core::instance::DirectionName;
 use weft_core::paste::shell_word;
 use weft_core::scn::Scn;
 use weft_core::sink::apply::StaleTables;
-use weft_core::site::DirectionName;
 use weft_core::tables::{NameCase, TableFilter, TableName};
 
 use super::ports::{CopySession, CopyTopology};

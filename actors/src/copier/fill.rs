@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep_until};
 use weft_core::copy::chunk::ChunkSize;
 use weft_core::copy::deletes::DeletedBy;
 use weft_core::copy::job::{CopyStep, CopyTerms, StoredJob, TableJob};
-use weft_core::site::DirectionName;
+use weft_core::instance::DirectionName;
 use weft_core::time::{JUMP_MAX_US, Micros};
 
 use super::sites::{CopyRequest, DirectionRequest};

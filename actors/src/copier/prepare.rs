@@ -5,8 +5,8 @@ use std::time::Duration;
 use weft_core::copy::job::{CopyStep, StoredJob};
 use weft_core::copy::pair::TablePair;
 use weft_core::copy::safety::TargetPreparation;
+use weft_core::instance::DirectionName;
 use weft_core::scn::Scn;
-use weft_core::site::DirectionName;
 
 use super::sites::{CopyRequest, DirectionRequest, INSPECTED_AT_ONCE};
 use super::{Copier, CopyPass, TABLE_AGAIN_AFTER, in_time};

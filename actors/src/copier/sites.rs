@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use weft_core::copy::job::TableJob;
 use weft_core::ddl::objects::definition::ObjectQuestion;
+use weft_core::instance::DirectionName;
 use weft_core::scn::Scn;
-use weft_core::site::DirectionName;
 use weft_core::tables::{TableFilter, TableName};
 
 use crate::node::fill::CopyError;

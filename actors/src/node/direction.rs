@@ -9,8 +9,9 @@ use futures::FutureExt;
 use ractor::{Actor, ActorRef, RpcReplyPort};
 use tokio::sync::watch;
 use weft_core::hold::line::LineId;
+use weft_core::instance::DirectionName;
 use weft_core::scn::Scn;
-use weft_core::site::{DirectionName, SiteState};
+use weft_core::site::SiteState;
 use weft_core::stop::Reason;
 use weft_core::tables::TableName;
 

@@ -16,11 +16,11 @@ use weft_core::hold::line::{LineId, LineOrder};
 use weft_core::hold::regroup::Regroup;
 pub use weft_core::hold::settle::{StatementRefusal, TableLook};
 use weft_core::hold::ties::ForeignKeyGraph;
+use weft_core::instance::DirectionName;
 use weft_core::instance::InstanceId;
 use weft_core::mark::Epoch;
 use weft_core::scn::{LogPosition, Scn};
 use weft_core::sink::rekey::RenameProgress;
-use weft_core::site::DirectionName;
 use weft_core::tables::{NameCase, TableName};
 use weft_core::time::Micros;
 

@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use weft_core::catalog::CatalogId;
 use weft_core::delivery::Unit;
+use weft_core::instance::DirectionName;
 use weft_core::instance::InstanceId;
 use weft_core::scn::Scn;
 use weft_core::sink::rekey::{
     KeyChanges, RekeyedUnits, RenameProgress, TableRekey, TableRekeys, TableRename, UnfitKey, rekey_units,
 };
-use weft_core::site::DirectionName;
 use weft_core::stop::{Stop, StopCode, StopKind};
 use weft_core::tables::{TableFilter, TableName};
 

@@ -2,7 +2,7 @@
 
 use super::job::CopyTerms;
 use super::pair::TablePair;
-use crate::site::DirectionName;
+use crate::instance::DirectionName;
 
 /// The options of `weft copy start`, and the channel that they apply to.
 #[derive(Debug, Clone, Copy)]

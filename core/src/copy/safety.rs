@@ -10,9 +10,9 @@ use super::pair::TablePair;
 use crate::cascade::{CascadeGraph, LinkedTable};
 use crate::filter::transform::Transforms;
 use crate::hold::line::{SideLine, SideLines};
+use crate::instance::DirectionName;
 use crate::paste::shell_word;
 use crate::scn::Scn;
-use crate::site::DirectionName;
 use crate::tables::TableName;
 
 /// What the configuration means for the copy of one table.

@@ -39,6 +39,5 @@ pub use plan::{Facts, NodeFacts, plan};
 pub use reach::{Reach, Sight};
 pub use removal::{Removal, removal};
 pub use state::{
-    Assignment, CommandRefusal, CommandVerdict, DirectionName, SiteCommand, SiteState, file_digest,
-    takes_file,
+    Assignment, CommandRefusal, CommandVerdict, SiteCommand, SiteState, file_digest, takes_file,
 };

@@ -1,7 +1,6 @@
 //! The Raft state machine of a site: the state that its nodes share, and the commands that change it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -10,6 +9,7 @@ use super::audit::{Audit, Record};
 use super::edition::Edition;
 use super::feed::{FeedChange, FeedState};
 use super::member::Founding;
+use crate::instance::DirectionName;
 use crate::site::edition::Configured;
 
 /// What the nodes of a site agreed on. Every node applies the same commands in the same order.
@@ -66,20 +66,6 @@ pub struct Assignment {
     /// Increases with every assignment at the site, from 1. If two nodes claim an instance, the greater epoch
     /// wins.
     pub epoch: u64,
-}
-
-/// One direction of a channel; instances by their full names.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct DirectionName {
-    pub channel: String,
-    pub from: String,
-    pub to: String,
-}
-
-impl fmt::Display for DirectionName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} from {} to {}", self.channel, self.from, self.to)
-    }
 }
 
 /// A change of the state. Each command is idempotent, so a proposer that missed the reply may repeat it.

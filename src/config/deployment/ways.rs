@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use weft_core::ddl::DdlPolicy;
+use weft_core::instance::DirectionName;
 use weft_core::instance::InstanceId;
-use weft_core::site::DirectionName;
 
 use super::Deployment;
 use crate::config::channel::{Channel, Direction};

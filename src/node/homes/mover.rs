@@ -9,7 +9,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use tokio::time::sleep;
 use weft_core::home::{BucketMove, HomeClaim, MapChange, MoveStep, SiteMap};
-use weft_core::site::DirectionName;
+use weft_core::instance::DirectionName;
 
 use super::request::{HomeQuestion, MapSites};
 use crate::barrier::Barrier;

@@ -26,7 +26,7 @@ use weft_actors::copier::sites::{CopyRequest, CopySites, DirectionRequest};
 use weft_actors::job::Job;
 use weft_actors::node::fill::CopyError;
 use weft_actors::ports::Clock;
-use weft_core::site::DirectionName;
+use weft_core::instance::DirectionName;
 
 use super::repair::ServingNodes;
 use crate::admin::CommandError;

@@ -2,8 +2,8 @@
 
 use weft_actors::node::fill::CopyError;
 use weft_actors::ports::holding::SourceTables;
+use weft_core::instance::DirectionName;
 use weft_core::scn::Scn;
-use weft_core::site::DirectionName;
 use weft_core::tables::TableName;
 
 use super::repair::ServingNodes;

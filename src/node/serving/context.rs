@@ -13,10 +13,10 @@ use weft_core::ddl::objects::definition::{ObjectLook, ObjectQuestion};
 use weft_core::ddl::origin::StatementId;
 use weft_core::gossip::roll::Members;
 use weft_core::hold::approval::Coverage;
+use weft_core::instance::DirectionName;
 use weft_core::instance::InstanceId;
 use weft_core::scn::Scn;
 use weft_core::sink::rekey::RenameProgress;
-use weft_core::site::DirectionName;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 

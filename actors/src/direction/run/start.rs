@@ -20,10 +20,10 @@ use weft_core::ddl::DdlPolicy;
 use weft_core::filter::transform::Transformer;
 use weft_core::hold::fuse::Fuse;
 use weft_core::hold::intake::{Intake, IntakeRules};
+use weft_core::instance::DirectionName;
 use weft_core::link::floor::HeardFloor;
 use weft_core::mark::ScnRange as AppliedRun;
 use weft_core::sink::merge::Merging;
-use weft_core::site::DirectionName;
 
 use super::repeats::{RepeatWatch, SumGuard};
 use super::{Run, RunningShard, cascades};

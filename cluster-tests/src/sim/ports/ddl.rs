@@ -16,11 +16,11 @@ use weft_core::ddl::origin::StatementId;
 use weft_core::ddl::settlement::{SettledStatement, Settlement, StatementRecord};
 use weft_core::hold::approval::Coverage;
 use weft_core::hold::line::LineId;
+use weft_core::instance::DirectionName;
 use weft_core::instance::InstanceId;
 use weft_core::mark::Epoch;
 use weft_core::scn::{LogPosition, Scn};
 use weft_core::sink::rekey::RenameProgress;
-use weft_core::site::DirectionName;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 

@@ -6,7 +6,7 @@
 use weft_actors::ports::TargetError;
 use weft_core::copy::job::{StoredJob, StoredJobs, TableJob};
 use weft_core::filter::verdict::Verdict;
-use weft_core::site::DirectionName;
+use weft_core::instance::DirectionName;
 use weft_core::stop::StopCode;
 use weft_core::tables::{TableFilter, TableName, WEFT_SCHEMA};
 

@@ -3,7 +3,7 @@
 use futures::{FutureExt, TryFutureExt};
 use weft_actors::copier::ports::{CopySession, SessionFuture};
 use weft_core::copy::job::{StoredJob, StoredJobs, TableJob};
-use weft_core::site::DirectionName;
+use weft_core::instance::DirectionName;
 use weft_core::tables::{NameCase, TableFilter, TableName};
 use weft_core::time::Micros;
 

@@ -12,7 +12,7 @@ use weft_actors::copier::sites::{CopyRequest, DirectionRequest};
 use weft_actors::node::fill::CopyError;
 use weft_actors::node::post::Post;
 use weft_core::copy::moves::TableMoves;
-use weft_core::site::DirectionName;
+use weft_core::instance::DirectionName;
 use weft_core::tables::TableFilter;
 use weft_mysql::apply::table_session::TableSession;
 

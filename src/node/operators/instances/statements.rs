@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use weft_core::ddl::history::TableHistory;
+use weft_core::instance::DirectionName;
 use weft_core::schema_history::seen::was_seen;
 use weft_core::scn::Scn;
 use weft_core::sink::rekey::RenameProgress;
-use weft_core::site::DirectionName;
 use weft_core::tables::TableName;
 use weft_mysql::apply::table_session::TableSession;
 

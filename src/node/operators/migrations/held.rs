@@ -8,8 +8,8 @@ use futures::future::{BoxFuture, join_all};
 use tokio::time::timeout;
 use weft_core::hold::issued::IssuedStatements;
 use weft_core::hold::place::LinePlace;
+use weft_core::instance::DirectionName;
 use weft_core::scn::Scn;
-use weft_core::site::DirectionName;
 
 use super::NodeMigrations;
 use super::requests::{MigrationAnswer, MigrationRequest};

@@ -11,9 +11,9 @@ use weft_core::ddl::DdlPolicy;
 use weft_core::hold::approval::{Approval, ApprovalState};
 use weft_core::hold::issued::IssuedStatements;
 use weft_core::hold::place::Outstanding;
+use weft_core::instance::DirectionName;
 use weft_core::instance::InstanceId;
 use weft_core::scn::Scn;
-use weft_core::site::DirectionName;
 
 use super::NodeMigrations;
 use super::requests::{DirectionReport, MigrationAnswer, MigrationRequest};

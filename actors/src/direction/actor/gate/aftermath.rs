@@ -5,8 +5,8 @@ use weft_core::channel::statement::Taken;
 use weft_core::ddl::settlement::Settlement;
 use weft_core::ddl::statement::SchemaChange;
 use weft_core::hold::settle::TablesToCopy;
+use weft_core::instance::DirectionName;
 use weft_core::scn::Scn;
-use weft_core::site::DirectionName;
 use weft_core::stop::StopCode;
 use weft_core::unverified::DoubtCause;
 

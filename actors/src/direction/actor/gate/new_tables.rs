@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use weft_core::ddl::statement::SchemaChange;
-use weft_core::site::DirectionName;
+use weft_core::instance::DirectionName;
 use weft_core::stop::{Reason, StopCode};
 use weft_core::tables::TableName;
 
