@@ -1,7 +1,7 @@
 //! The error with which a command fails, and the exit status that belongs to it.
 
 use crate::config::ConfigError;
-use crate::verify::pairs::WhereError;
+use crate::verify::pairs::FindServerError;
 
 /// A command's failure. Its text says what, where and what to do.
 #[derive(Debug, thiserror::Error)]
@@ -31,11 +31,11 @@ impl Failure {
     }
 }
 
-impl From<WhereError> for Failure {
-    fn from(error: WhereError) -> Failure {
+impl From<FindServerError> for Failure {
+    fn from(error: FindServerError) -> Failure {
         match error {
-            WhereError::Config(error) => Failure::Config(error),
-            WhereError::NoPrimary(line) => Failure::Failed(line),
+            FindServerError::Config(error) => Failure::Config(error),
+            FindServerError::NoPrimary(line) => Failure::Failed(line),
         }
     }
 }

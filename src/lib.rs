@@ -18,11 +18,11 @@ pub mod node;
 pub mod otlp;
 pub mod peer;
 pub mod repair;
-pub mod service;
+pub mod serde_errors;
+pub mod systemd;
 pub mod uninstall;
 pub mod verify;
 pub mod watch;
-pub mod wording;
 
-pub use weft_core::words;
+pub use weft_core::common::phrases;
 pub use weft_demo::process;

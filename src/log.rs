@@ -14,7 +14,7 @@ use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::fmt::FormatFields;
 use tracing_subscriber::fmt::format::{Writer, debug_fn};
 use tracing_subscriber::reload::Handle;
-use weft_core::lines::plain;
+use weft_core::common::terminal_text::plain;
 
 use crate::error::Failure;
 
@@ -106,7 +106,7 @@ fn reloading<S: 'static>(text: &str, handle: Handle<EnvFilter, S>) {
 pub fn install(levels: Option<&str>, format: LogFormat) -> Result<(), Failure> {
     let levels = levels.filter(|text| !text.is_empty()).unwrap_or(DEFAULT_LEVELS);
     let filter = read_levels(levels).map_err(|error| Failure::Usage(format!("--log {error}")))?;
-    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(|| KeptStderr);
+    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(|| RecordingStderr);
     let installed = match format {
         LogFormat::Human => {
             let builder = builder.with_ansi(io::stderr().is_terminal()).with_target(false);
@@ -124,21 +124,21 @@ pub fn install(levels: Option<&str>, format: LogFormat) -> Result<(), Failure> {
     installed.map_err(|error| Failure::Failed(format!("cannot set up logging: {error}")))
 }
 
-/// The number of lines that are kept for the console. Each is truncated to [`KEPT_CHARS`] characters.
-const KEPT_LINES: usize = 200;
-const KEPT_CHARS: usize = 2_000;
+/// The number of lines that are kept for the console. Each is truncated to [`LINE_CHARS_MAX`] characters.
+const RECENT_LINES_MAX: usize = 200;
+const LINE_CHARS_MAX: usize = 2_000;
 
-static KEPT: Mutex<VecDeque<String>> = Mutex::new(VecDeque::new());
+static RECENT_LINES: Mutex<VecDeque<String>> = Mutex::new(VecDeque::new());
 
 /// The end of the log, the oldest line first.
 pub fn last_lines() -> Vec<String> {
-    KEPT.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
+    RECENT_LINES.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
 }
 
 /// Writes to standard error, and remembers the last lines. The logger passes each line in a single write.
-struct KeptStderr;
+struct RecordingStderr;
 
-impl io::Write for KeptStderr {
+impl io::Write for RecordingStderr {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         keep(&String::from_utf8_lossy(bytes));
         io::stderr().write_all(bytes).map(|()| bytes.len())
@@ -155,12 +155,12 @@ fn keep(line: &str) {
     let first = parts.next();
     let parts =
         first.into_iter().chain(parts.map(|part| part.split_once('m').map_or(part, |(_, text)| text)));
-    let line = parts.flat_map(str::chars).take(KEPT_CHARS).collect();
-    let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
-    if kept.len() == KEPT_LINES {
-        kept.pop_front();
+    let line = parts.flat_map(str::chars).take(LINE_CHARS_MAX).collect();
+    let mut recent = RECENT_LINES.lock().unwrap_or_else(PoisonError::into_inner);
+    if recent.len() == RECENT_LINES_MAX {
+        recent.pop_front();
     }
-    kept.push_back(line);
+    recent.push_back(line);
 }
 
 /// Formats the fields of a plain-text line so that no value can break the line. JSON escapes its values
@@ -240,8 +240,8 @@ mod tests {
 
     #[test]
     fn the_last_lines_are_kept_without_colours() {
-        (0..=KEPT_LINES).for_each(|number| keep(&format!("{DIM}time{NO_STYLE} line {number}\n")));
-        assert_eq!((last_lines().len(), last_lines()[0].as_str()), (KEPT_LINES, "time line 1"));
+        (0..=RECENT_LINES_MAX).for_each(|number| keep(&format!("{DIM}time{NO_STYLE} line {number}\n")));
+        assert_eq!((last_lines().len(), last_lines()[0].as_str()), (RECENT_LINES_MAX, "time line 1"));
     }
 
     #[test]

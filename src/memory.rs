@@ -4,7 +4,7 @@
 use std::env;
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
-use weft_core::ledger::OWN_BLOCK_BYTES;
+use weft_core::capture::ledger::OWN_BLOCK_BYTES;
 
 /// The environment variable that limits how many bytes each of the MySQL driver's buffers retains, and its
 /// value.

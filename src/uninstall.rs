@@ -11,13 +11,13 @@ mod report;
 use std::time::Duration;
 
 use mysql_async::Error;
-use weft_core::mark::Mark;
-use weft_core::mark::runs::AppliedSet;
-use weft_core::tables::WEFT_SCHEMA;
+use weft_core::capture::mark::Mark;
+use weft_core::capture::mark::runs::AppliedSet;
+use weft_core::common::tables::WEFT_SCHEMA;
 
 pub use report::{Inbound, UninstallReport};
-use weft_mysql::apply::LINES_GUARD;
-use weft_mysql::ask::Ask;
+use weft_mysql::apply::HELD_QUEUES_GUARD;
+use weft_mysql::checked_query::CheckedQuery;
 use weft_mysql::conn::Conn;
 use weft_mysql::connect::{ConnectError, Endpoint, SessionRole, cause, connect};
 use weft_mysql::dialect::Dialect;
@@ -170,7 +170,7 @@ impl UninstallSession {
     fn inbound(&self, marks: Vec<MarkRow>) -> Result<Vec<Inbound>, UninstallError> {
         let mut inbound: Vec<Inbound> = Vec::new();
         for row in marks {
-            if row.shard == LINES_GUARD {
+            if row.shard == HELD_QUEUES_GUARD {
                 return Err(UninstallError::Held { address: self.address.clone(), channel: row.channel });
             }
             let mark = Mark::decode(&row.body).map_err(|error| UninstallError::Mark {

@@ -1,8 +1,8 @@
 //! Waits until the changes of a source have arrived at a target, even if the source's primary changes meanwhile.
 
 use futures::future::{BoxFuture, try_join_all};
-use weft_core::repair::BarrierState;
-use weft_core::scn::Scn;
+use weft_core::apply::repair::BarrierState;
+use weft_core::common::scn::Scn;
 
 /// One direction, as [`arrival`] observes it.
 pub trait ArrivalProbe: Sync {

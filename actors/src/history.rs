@@ -8,8 +8,8 @@
 
 use std::sync::Arc;
 
-use weft_core::buffer::frame;
-use weft_core::scn::Scn;
+use weft_core::capture::buffer::frame;
+use weft_core::common::scn::Scn;
 
 use crate::ports::{BufferError, EventBuffer, FrameReader, FrameRef, FrameStream, Refill, SourceError};
 
@@ -148,10 +148,10 @@ impl HistoryReader {
 #[cfg(test)]
 mod tests {
     use futures::future::BoxFuture;
-    use weft_core::instance::InstanceId;
-    use weft_core::tables::TableName;
-    use weft_core::time::Micros;
-    use weft_core::transaction::{Part, Transaction};
+    use weft_core::common::instance::InstanceId;
+    use weft_core::common::tables::TableName;
+    use weft_core::common::time::Micros;
+    use weft_core::common::transaction::{Part, Transaction};
 
     use super::*;
     use crate::testing::buffer::ModelBuffer;

@@ -1,7 +1,7 @@
 //! Runs the background jobs of a node, such as copies, sink publishers and the archive.
 //!
 //! A job depends on a watched value, which is usually the node's role for an instance. [`run`] cancels the job when that
-//! value changes, and starts the job for the new value. Most callers use it through `Post::while_serving`.
+//! value changes, and starts the job for the new value. Most callers use it through `InstanceWorker::while_serving`.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 
-use crate::caught::{Panicked, caught};
+use crate::panics::{Panicked, catch_panic};
 
 /// One run of a job.
 pub struct Job<'a> {
@@ -65,7 +65,7 @@ pub async fn restart_after_panics<'a, T>(
     report: impl Fn(Panicked),
 ) -> T {
     loop {
-        match caught(start()).await {
+        match catch_panic(start()).await {
             Ok(result) => return result,
             Err(panicked) => report(panicked),
         }
@@ -80,11 +80,11 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::board::Board;
+    use crate::shared_cell::SharedCell;
 
     #[tokio::test]
     async fn a_job_is_cleaned_up_and_restarted_only_by_a_change_that_matters() {
-        let (watched, log) = (watch::Sender::new(10_u32), Board::<Vec<String>>::default());
+        let (watched, log) = (watch::Sender::new(10_u32), SharedCell::<Vec<String>>::default());
         let start = |value: u32| {
             let log = log.clone();
             log.update(|log| log.push(format!("start {value}")));
@@ -100,7 +100,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn work_that_panics_is_reported_and_restarted_after_the_pause() {
-        let (panics, began) = (&Board::new(0_u32), Instant::now());
+        let (panics, began) = (&SharedCell::new(0_u32), Instant::now());
         let start = move || async move { assert_eq!(panics.get(), 2, "the first two runs panic") }.boxed();
         restart_after_panics(Duration::from_secs(10), start, |_| panics.update(|count| *count += 1)).await;
         assert_eq!((panics.get(), began.elapsed().as_secs()), (2, 20));

@@ -12,27 +12,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use weft_core::buffer::history::HistoryDigest;
-use weft_core::cascade::CascadeGraph;
-use weft_core::catalog::{CatalogEntry, CatalogId};
-use weft_core::channel::order::OrderedTables;
-use weft_core::channel::recovery::StoredWatermark;
-use weft_core::channel::statement::Taken;
-use weft_core::hold::line::SideLines;
-use weft_core::mark::{Epoch, Mark};
-use weft_core::scn::LogPosition;
-use weft_core::scn::Scn;
-use weft_core::sink::step::{Outcome, Step};
-use weft_core::stop::{Reason, Stop, StopCode, StopKind};
-use weft_core::time::Micros;
-use weft_core::transaction::Transaction;
-use weft_core::unverified::Doubt;
+use weft_core::apply::applier::step::{Outcome, Step};
+use weft_core::apply::hold::queue::HeldQueues;
+use weft_core::capture::buffer::digest::HistoryDigest;
+use weft_core::capture::mark::{Epoch, Mark};
+use weft_core::common::catalog::{CatalogEntry, CatalogId};
+use weft_core::common::scn::LogPosition;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::{Reason, Stop, StopCode, StopKind};
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::Transaction;
+use weft_core::common::unverified::Doubt;
+use weft_core::transport::cascade::CascadeGraph;
+use weft_core::transport::channel::ordered_tables::OrderedTables;
+use weft_core::transport::channel::recovery::StoredWatermark;
+use weft_core::transport::channel::statement::RemovedByStatement;
 
-use crate::board::Board;
-pub use peers::{Answers, CallError, Calls, PeerError, PeerStream, Peers};
+use crate::shared_cell::SharedCell;
+pub use peers::{CallError, CallHandler, Calls, PeerError, PeerStream, Peers};
 pub use source::{
-    ArchivedStretch, CaptureStart, ChannelStart, ColumnFacts, EpochStart, EventStream, ServerFiles, Source,
-    SourceError, SourceIdentity, SourceMetadata, SourceReader, SourceWriter, StreamFrom, TableFacts,
+    ArchivedChangeRange, CaptureStart, ChannelStart, ColumnFacts, EpochStart, EventStream, ServerFiles,
+    Source, SourceError, SourceIdentity, SourceMetadata, SourceReader, SourceWriter, StreamFrom, TableFacts,
 };
 pub use store::{CaptureStore, Spill, SpilledChunks, StoreError};
 
@@ -110,7 +110,7 @@ pub trait FrameReader: Send {
     fn next(&mut self) -> Result<Option<FrameRef>, BufferError>;
 }
 
-/// A frame in the mapped buffer or copied from it; decode with `weft_core::buffer::frame`.
+/// A frame in the mapped buffer or copied from it; decode with `weft_core::capture::buffer::frame`.
 pub type FrameRef = bytes::Bytes;
 
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
@@ -134,8 +134,8 @@ pub trait Target: Send + Sync {
     /// Opens the session of a shard, under the epoch that `recover` gave.
     fn session(&self, shard: u16, epoch: Epoch) -> BoxFuture<'_, Result<Box<dyn Session>, TargetError>>;
     /// The target's sessions write a row only if this state admits it.
-    fn ordered_tables(&self) -> Board<OrderedTables> {
-        Board::default()
+    fn ordered_tables(&self) -> SharedCell<OrderedTables> {
+        SharedCell::default()
     }
     /// The cascading foreign keys that its sessions carry out, as the last recovery found them.
     fn cascades(&self) -> Arc<CascadeGraph> {
@@ -156,7 +156,7 @@ pub trait Target: Send + Sync {
         Box::pin(std::future::ready(Ok(())))
     }
     /// Whether the target has any of the rows or tables that a statement of the source deletes.
-    fn has_any<'a>(&'a self, _taken: &'a Taken) -> BoxFuture<'a, Result<bool, TargetError>> {
+    fn has_any<'a>(&'a self, _taken: &'a RemovedByStatement) -> BoxFuture<'a, Result<bool, TargetError>> {
         Box::pin(std::future::ready(Ok(true)))
     }
     /// The address of one of the target's own replicas that lags by more than this. It is called several
@@ -202,7 +202,7 @@ pub struct Recovered {
     pub renews_to: Option<Scn>,
     /// Where the target's binlog was after the epoch was raised.
     pub position: LogPosition,
-    pub lines: SideLines,
+    pub lines: HeldQueues,
 }
 
 /// A shard's connection to the target. After `ConnectionLost` it is dropped.

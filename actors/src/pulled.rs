@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use weft_core::delivery::Delivery;
-use weft_core::scn::Scn;
-use weft_core::stop::Reason;
-use weft_core::time::Micros;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::Reason;
+use weft_core::common::time::Micros;
+use weft_core::transport::delivery::Delivery;
 
 /// One item from a puller. `Begins` comes first, and again whenever the source's server id changes.
 /// Deliveries follow in SCN order, with progress between them. The other items can come at any time.

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 pub mod archive;
 pub mod feed;

@@ -9,7 +9,7 @@ use futures::FutureExt;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 
-use crate::caught::{Panicked, caught};
+use crate::panics::{Panicked, catch_panic};
 
 /// The first [`vital`] work of the process that has panicked.
 static BROKEN: LazyLock<watch::Sender<Option<BrokenTask>>> = LazyLock::new(watch::Sender::default);
@@ -41,7 +41,7 @@ pub fn spawn_in<T: Send + 'static>(
 /// Runs work that no other task waits for, but without which the node would keep showing outdated state. A
 /// panic is reported to [`broken`].
 pub async fn vital(what: &'static str, work: impl Future<Output = ()>) {
-    if let Err(cause) = caught(work).await {
+    if let Err(cause) = catch_panic(work).await {
         BROKEN.send_modify(|first| _ = first.get_or_insert(BrokenTask { what, cause }));
     }
 }

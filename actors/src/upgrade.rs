@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use tokio::sync::watch;
-use weft_core::formats::Formats;
-use weft_core::gossip::roll::Members;
-use weft_core::gossip::upgrade::{ConfiguredNodes, all_read_notes, common_formats};
+use weft_core::cluster::gossip::liveness::Members;
+use weft_core::cluster::gossip::upgrade::{ConfiguredNodes, all_read_notes, common_formats};
+use weft_core::common::formats::Formats;
 
 /// The progress of a rolling upgrade, as gossip reports it. The default is a cluster whose nodes are all upgraded.
 #[derive(Debug, Clone)]

@@ -26,12 +26,12 @@ pub mod ports;
 #[cfg(feature = "servers")]
 pub mod process;
 #[cfg(feature = "servers")]
+pub mod profile;
+#[cfg(feature = "servers")]
 pub mod proxy;
 #[cfg(feature = "servers")]
 pub mod servers;
 pub mod sim;
-#[cfg(feature = "servers")]
-pub mod thrift;
 #[cfg(feature = "servers")]
 pub mod types;
 pub mod unjudged;

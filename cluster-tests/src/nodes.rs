@@ -25,7 +25,7 @@ use crate::process::{Process, an_hour_behind};
 use crate::servers::{Flavour, Server};
 use crate::wait::wait_until;
 
-pub use machine::{Filled, has_small_disks};
+pub use machine::{DiskFiller, has_small_disks};
 pub use released::{first_release, released};
 pub use stops::{AnyGap, ExpectedCode};
 
@@ -44,7 +44,7 @@ pub fn program() -> PathBuf {
 }
 
 /// One node's ports, files and process. Its ports stay reserved for as long as the deployment exists.
-pub struct NodePlace {
+pub struct TestNode {
     pub name: String,
     pub node: String,
     peer: Arc<Port>,
@@ -59,7 +59,7 @@ pub struct NodePlace {
     pub data: PathBuf,
 }
 
-impl NodePlace {
+impl TestNode {
     /// The node's part of the configuration.
     fn section(&self) -> String {
         format!(
@@ -81,7 +81,7 @@ impl NodePlace {
 /// Sites with their nodes, over servers that the caller keeps. Nodes are named by their index.
 pub struct Deployment {
     pub directory: tempfile::TempDir,
-    pub sites: Vec<NodePlace>,
+    pub sites: Vec<TestNode>,
     pub client: reqwest::Client,
 }
 
@@ -129,7 +129,7 @@ impl Deployment {
             let (name, number) = (names[index / nodes], index % nodes + 1);
             let admin = Port::take();
             host.iter().for_each(|host| host.publish(admin.number()));
-            NodePlace {
+            TestNode {
                 name: name.to_owned(),
                 node: format!("{name}-{number}"),
                 peer: Arc::new(Port::take()),
@@ -141,7 +141,7 @@ impl Deployment {
                 data: directory.path().join(format!("data-{name}-{number}")),
             }
         };
-        let sites: Vec<NodePlace> = hosts.iter().enumerate().map(place).collect();
+        let sites: Vec<TestNode> = hosts.iter().enumerate().map(place).collect();
         Deployment::write(directory, sites, servers, instance, channels)
     }
 
@@ -155,7 +155,7 @@ impl Deployment {
         channels: &str,
     ) -> Deployment {
         let directory = tempfile::tempdir().expect("a temporary directory");
-        let sites = self.sites.iter().enumerate().map(|(at, site)| NodePlace {
+        let sites = self.sites.iter().enumerate().map(|(at, site)| TestNode {
             name: site.name.clone(),
             // Two processes with the same name would discover each other, and one would exit.
             node: if at == index { format!("{}-9", site.name) } else { site.node.clone() },
@@ -173,7 +173,7 @@ impl Deployment {
 
     fn write(
         directory: tempfile::TempDir,
-        sites: Vec<NodePlace>,
+        sites: Vec<TestNode>,
         servers: &[&Server],
         instance: &str,
         channels: &str,
@@ -248,7 +248,7 @@ impl Deployment {
     /// Adds a node to a site and starts it with a file that names itself and one other node, at index `seed`;
     /// gives its index.
     pub fn join(&mut self, site: &str, node: &str, seed: usize) -> usize {
-        let place = NodePlace {
+        let place = TestNode {
             name: site.to_owned(),
             node: node.to_owned(),
             peer: Arc::new(Port::take()),

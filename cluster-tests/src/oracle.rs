@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use crate::servers::Server;
-use crate::workload::{Fate, SHARED, Write, WriterJournal};
+use crate::workload::{CommitOutcome, SHARED, Write, WriterJournal};
 
 /// Commit times have whole seconds: of two writes at two sites within this time either may win.
 const SAME_TIME: Duration = Duration::from_millis(1_200);
@@ -59,7 +59,7 @@ pub async fn assert_logged_once(server: &Server) {
 /// A key of one writer has the value of its last acknowledged write, or of a later one whose
 /// outcome nobody knows.
 fn not_last(value: Option<&str>, writes: &[&Write]) -> Option<String> {
-    let last = writes.iter().rposition(|write| write.fate != Fate::Unknown);
+    let last = writes.iter().rposition(|write| write.fate != CommitOutcome::Unknown);
     let allowed = &writes[last.unwrap_or(0)..];
     let never = last.is_none() && value.is_none();
     let found = never || allowed.iter().any(|write| write.value.as_deref() == value);
@@ -72,17 +72,19 @@ fn older_than(value: Option<&str>, writes: &[&Write]) -> Option<String> {
     let mut ends = Vec::new();
     for write in of_value {
         match write.fate {
-            Fate::Acknowledged(at) => ends.push(at),
+            CommitOutcome::Acknowledged(at) => ends.push(at),
             // It may have come at any time.
-            Fate::Unknown => return None,
+            CommitOutcome::Unknown => return None,
         }
     }
     let Some(end) = ends.into_iter().max() else {
-        let any = value.is_none() && writes.iter().all(|write| write.fate == Fate::Unknown);
+        let any = value.is_none() && writes.iter().all(|write| write.fate == CommitOutcome::Unknown);
         return (!any).then(|| "a value that nobody wrote".to_owned());
     };
     let later = writes.iter().find(|write| {
-        write.fate != Fate::Unknown && write.began > end + SAME_TIME && write.value.as_deref() != value
+        write.fate != CommitOutcome::Unknown
+            && write.began > end + SAME_TIME
+            && write.value.as_deref() != value
     });
     later.map(|write| format!("{write:?} is later"))
 }

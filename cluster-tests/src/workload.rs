@@ -47,7 +47,7 @@ pub const TABLES: [&str; 3] = ["shop.t", "shop.u", "shop.log"];
 
 /// What became of a transaction, as far as its client knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
+pub enum CommitOutcome {
     /// The server said that it is committed.
     Acknowledged(Instant),
     /// The connection was lost before the answer: neither present nor absent.
@@ -61,7 +61,7 @@ pub struct Write {
     /// None: deleted.
     pub value: Option<String>,
     pub began: Instant,
-    pub fate: Fate,
+    pub fate: CommitOutcome,
 }
 
 /// What a writer did.
@@ -125,7 +125,7 @@ enum WriteEnd {
 
 impl Client {
     async fn run(mut self, stop: Arc<AtomicBool>) -> WriterJournal {
-        let eases = crate::thrift::is_thrifty();
+        let eases = crate::profile::is_quick_profile();
         let (mut conn, mut owes_more) = (None, false);
         while !stop.load(Ordering::Relaxed) || owes_more {
             let Some(open) = &mut conn else {
@@ -159,12 +159,12 @@ impl Client {
         let fate = match end {
             WriteEnd::Committed => {
                 self.journal.logged.push(log_id);
-                Fate::Acknowledged(Instant::now())
+                CommitOutcome::Acknowledged(Instant::now())
             }
             WriteEnd::Refused => return true,
             WriteEnd::Lost => {
                 self.journal.unknown += 1;
-                Fate::Unknown
+                CommitOutcome::Unknown
             }
         };
         let written = writes.into_iter().map(|(key, value)| Write { key, value, began, fate });

@@ -8,7 +8,7 @@ use std::path::Path;
 use cluster_tests::sim::coverage::Situation::*;
 use cluster_tests::sim::coverage::{Coverage, Situation};
 use cluster_tests::sim::mutation::Mutation;
-use cluster_tests::sim::oracle::Broken;
+use cluster_tests::sim::oracle::Violation;
 use cluster_tests::sim::seeds::run_one;
 use cluster_tests::sim::setup::{RunOptions, Scene};
 use cluster_tests::sim::topology::Shape;
@@ -18,7 +18,7 @@ const SEEDS_MAX: u64 = 400;
 
 /// How a change that is applied twice shows in a one-way channel: in the binlog, or as a stop because another
 /// row now has its unique value.
-const AGAIN: &[Broken] = &[Broken::Repeated, Broken::StoppedForNothing];
+const AGAIN: &[Violation] = &[Violation::Repeated, Violation::StoppedForNothing];
 
 fn run(seed: u64, options: RunOptions) -> Result<(String, Coverage), String> {
     run_one(Path::new(env!("CARGO_BIN_EXE_sim")), seed, options)
@@ -43,7 +43,7 @@ fn holds(scene: Scene, shapes: &[Shape], seeds_min: u64, situations: &[Situation
 
 /// Checks that the first seed which fails with the mutation is caught by one of these oracles, and that it
 /// passes without the mutation.
-fn is_seen(mutation: Mutation, scene: Scene, shape: Shape, oracles: &[Broken]) {
+fn is_seen(mutation: Mutation, scene: Scene, shape: Shape, oracles: &[Violation]) {
     let control = RunOptions { scene: Some(scene), shape: Some(shape), mutation: None };
     let fails = |seed| Some((seed, run(seed, RunOptions { mutation: Some(mutation), ..control }).err()?));
     let (seed, failure) =
@@ -112,7 +112,7 @@ fn merged_sums_are_exact_whatever_fails() {
 /// Versions make a repeat harmless for whole rows only.
 #[test]
 fn without_marks_a_difference_counts_twice() {
-    is_seen(Mutation::NoRuns, Scene::Merge, Shape::Pair, &[Broken::WrongSum]);
+    is_seen(Mutation::NoRuns, Scene::Merge, Shape::Pair, &[Violation::WrongSum]);
 }
 
 #[test]
@@ -206,19 +206,20 @@ fn without_the_foreign_keys_that_restrict_a_child_loses_its_parent_without_a_wor
         Mutation::NoRestrictKeys,
         Scene::ForeignKeys,
         Shape::Pair,
-        &[Broken::Orphan, Broken::SitesDiffer],
+        &[Violation::Orphan, Violation::SitesDiffer],
     );
 }
 
 #[test]
 fn without_restatements_what_foreign_keys_have_changed_stays_different() {
-    is_seen(Mutation::NoRestatements, Scene::ForeignKeys, Shape::Pair, &[Broken::SitesDiffer]);
+    is_seen(Mutation::NoRestatements, Scene::ForeignKeys, Shape::Pair, &[Violation::SitesDiffer]);
 }
 
 #[test]
 fn a_chunk_that_is_not_of_its_place_in_the_stream_brings_wrong_rows() {
     for mutation in [Mutation::StaleChunks, Mutation::EarlyChunks] {
-        let oracles = [Broken::Repeated, Broken::SitesDiffer, Broken::StoppedForNothing, Broken::Split];
+        let oracles =
+            [Violation::Repeated, Violation::SitesDiffer, Violation::StoppedForNothing, Violation::Split];
         is_seen(mutation, Scene::Copy, Shape::OneWay, &oracles);
     }
 }
@@ -235,7 +236,7 @@ fn a_repair_restores_the_correct_rows_while_applications_write_and_anything_fail
 
 #[test]
 fn a_repair_that_restates_rivals_one_by_one_loses_a_correct_row() {
-    is_seen(Mutation::NoRivals, Scene::Repair, Shape::Pair, &[Broken::WronglyRepaired]);
+    is_seen(Mutation::NoRivals, Scene::Repair, Shape::Pair, &[Violation::WronglyRepaired]);
 }
 
 #[test]
@@ -245,12 +246,12 @@ fn a_sink_gets_every_change_in_order_whatever_fails() {
 
 #[test]
 fn a_sink_that_acknowledges_too_much_lacks_changes() {
-    is_seen(Mutation::LossySink, Scene::Feeds, Shape::Pair, &[Broken::FeedDiffers]);
+    is_seen(Mutation::LossySink, Scene::Feeds, Shape::Pair, &[Violation::FeedDiffers]);
 }
 
 #[test]
 fn a_sink_that_commits_messages_without_their_progress_gets_them_twice() {
-    is_seen(Mutation::StaleSinkProgress, Scene::Feeds, Shape::Pair, &[Broken::FeedRepeats]);
+    is_seen(Mutation::StaleSinkProgress, Scene::Feeds, Shape::Pair, &[Violation::FeedRepeats]);
 }
 
 #[test]
@@ -260,7 +261,7 @@ fn every_node_archives_the_history_of_the_primary_whatever_fails() {
 
 #[test]
 fn an_archive_that_continues_too_late_after_a_promotion_lacks_a_transaction() {
-    is_seen(Mutation::LateArchiveDump, Scene::Archive, Shape::Pair, &[Broken::ArchiveDiffers]);
+    is_seen(Mutation::LateArchiveDump, Scene::Archive, Shape::Pair, &[Violation::ArchiveDiffers]);
 }
 
 #[test]
@@ -273,7 +274,7 @@ fn a_seed_is_the_same_run_every_time() {
 
 #[test]
 fn a_lease_that_lasts_too_long_shows_as_two_nodes_that_serve() {
-    is_seen(Mutation::LongLeases, Scene::TakeOver, Shape::Single, &[Broken::ServedTwice]);
+    is_seen(Mutation::LongLeases, Scene::TakeOver, Shape::Single, &[Violation::ServedTwice]);
 }
 
 #[test]
@@ -302,23 +303,23 @@ fn without_doubt_in_what_a_node_remembers_a_target_lacks_what_it_lost() {
         Mutation::TrustMemory,
         Scene::Failover,
         Shape::OneWay,
-        &[Broken::Lost, Broken::SitesDiffer, Broken::StoppedForNothing],
+        &[Violation::Lost, Violation::SitesDiffer, Violation::StoppedForNothing],
     );
 }
 
 #[test]
 fn without_the_wait_for_the_ledger_versions_fall() {
-    is_seen(Mutation::NoLedgerWait, Scene::Conflicts, Shape::Pair, &[Broken::VersionFell]);
+    is_seen(Mutation::NoLedgerWait, Scene::Conflicts, Shape::Pair, &[Violation::VersionFell]);
 }
 
 #[test]
 fn without_telling_servers_apart_rows_are_decided_by_the_ledger_of_another() {
-    is_seen(Mutation::NoServerInFence, Scene::Failover, Shape::Pair, &[Broken::StaleLedger]);
+    is_seen(Mutation::NoServerInFence, Scene::Failover, Shape::Pair, &[Violation::StaleLedger]);
 }
 
 #[test]
 fn without_names_in_the_marks_foreign_rows_are_taken_for_local_ones() {
-    is_seen(Mutation::NoNames, Scene::Crashes, Shape::Pair, &[Broken::ForeignTakenForLocal]);
+    is_seen(Mutation::NoNames, Scene::Crashes, Shape::Pair, &[Violation::ForeignTakenForLocal]);
 }
 
 #[test]
@@ -327,28 +328,33 @@ fn without_forwarded_evictions_sites_differ() {
         Mutation::NoEvictionForwarding,
         Scene::Conflicts,
         Shape::Pair,
-        &[Broken::SitesDiffer, Broken::Lost],
+        &[Violation::SitesDiffer, Violation::Lost],
     );
 }
 
 #[test]
 fn without_records_a_write_is_lost_without_a_word() {
-    is_seen(Mutation::NoRecords, Scene::Conflicts, Shape::Pair, &[Broken::NotOnRecord]);
+    is_seen(Mutation::NoRecords, Scene::Conflicts, Shape::Pair, &[Violation::NotOnRecord]);
 }
 
 #[test]
 fn without_records_of_unversioned_rows_a_write_of_a_gap_is_lost_without_a_word() {
-    is_seen(Mutation::NoGapRecords, Scene::Gap, Shape::Pair, &[Broken::NotOnRecord]);
+    is_seen(Mutation::NoGapRecords, Scene::Gap, Shape::Pair, &[Violation::NotOnRecord]);
 }
 
 #[test]
 fn without_carried_changes_what_the_middle_had_already_is_lost() {
-    is_seen(Mutation::NoCarriedRows, Scene::Conflicts, Shape::Chain, &[Broken::Lost, Broken::SitesDiffer]);
+    is_seen(
+        Mutation::NoCarriedRows,
+        Scene::Conflicts,
+        Shape::Chain,
+        &[Violation::Lost, Violation::SitesDiffer],
+    );
 }
 
 #[test]
 fn without_the_look_at_gtids_capture_goes_on_behind_a_loss() {
-    is_seen(Mutation::NoGtidCheck, Scene::Failover, Shape::Pair, &[Broken::LossNotSeen]);
+    is_seen(Mutation::NoGtidCheck, Scene::Failover, Shape::Pair, &[Violation::LossNotSeen]);
 }
 
 #[test]
@@ -357,7 +363,7 @@ fn without_raised_stamps_history_is_read_again_with_other_versions() {
         Mutation::NoRaisedStamps,
         Scene::Refill,
         Shape::Pair,
-        &[Broken::ForeignTakenForLocal, Broken::VersionFell, Broken::Lost, Broken::SitesDiffer],
+        &[Violation::ForeignTakenForLocal, Violation::VersionFell, Violation::Lost, Violation::SitesDiffer],
     );
 }
 
@@ -367,13 +373,18 @@ fn without_the_floor_of_relays_changes_come_too_late() {
         Mutation::NoRelayFloor,
         Scene::Window,
         Shape::Chain,
-        &[Broken::StoppedForNothing, Broken::SitesDiffer, Broken::Lost],
+        &[Violation::StoppedForNothing, Violation::SitesDiffer, Violation::Lost],
     );
 }
 
 #[test]
 fn where_channels_close_or_open_rings_what_was_on_its_way_is_lost() {
-    is_seen(Mutation::NoRingRule, Scene::Conflicts, Shape::Changing, &[Broken::Lost, Broken::SitesDiffer]);
+    is_seen(
+        Mutation::NoRingRule,
+        Scene::Conflicts,
+        Shape::Changing,
+        &[Violation::Lost, Violation::SitesDiffer],
+    );
 }
 
 #[test]
@@ -395,7 +406,7 @@ fn ddl_reaches_each_of_three_sites_once() {
 
 #[test]
 fn without_its_record_an_interrupted_ddl_statement_runs_again() {
-    is_seen(Mutation::NoDdlLog, Scene::Ddl, Shape::OneWay, &[Broken::StatementRepeated]);
+    is_seen(Mutation::NoDdlLog, Scene::Ddl, Shape::OneWay, &[Violation::StatementRepeated]);
 }
 
 #[test]
@@ -404,7 +415,7 @@ fn a_held_table_queue_that_starts_too_late_loses_its_statement() {
         Mutation::LateQueues,
         Scene::Ddl,
         Shape::OneWay,
-        &[Broken::DefinitionsDiffer, Broken::StatementOutOfOrder],
+        &[Violation::DefinitionsDiffer, Violation::StatementOutOfOrder],
     );
 }
 
@@ -421,5 +432,5 @@ fn a_mesh_keeps_the_rows_that_its_conflict_rule_prefers() {
 
 #[test]
 fn if_the_preferred_row_is_not_written_the_last_write_stays() {
-    is_seen(Mutation::NoRuledRows, Scene::Rules, Shape::Pair, &[Broken::WrongWinner]);
+    is_seen(Mutation::NoRuledRows, Scene::Rules, Shape::Pair, &[Violation::WrongWinner]);
 }

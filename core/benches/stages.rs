@@ -11,34 +11,34 @@ use std::sync::Arc;
 use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use support::{Builder, Row, SOURCE, TARGET, scn, unit};
-use weft_core::binlog::event::{EventHeader, EventType, HEADER_BYTES};
-use weft_core::binlog::format::Format;
-use weft_core::binlog::rows::RowsKind;
-use weft_core::binlog::table_map::TableMap;
-use weft_core::binlog::write::ReplayBuilder;
-use weft_core::binlog::write::mysql_format;
-use weft_core::binlog::write::row_event;
-use weft_core::buffer::frame;
-use weft_core::catalog::{CatalogId, Column, TableVersion};
-use weft_core::channel::recovery::ScheduleStart;
-use weft_core::channel::runs::ShardRuns;
-use weft_core::channel::schedule::{ScheduleConfig, Scheduler};
-use weft_core::channel::track::Watermark;
-use weft_core::delivery::Consistency;
-use weft_core::delivery::Delivery;
-use weft_core::delivery::Unit;
-use weft_core::filter::decide::ConflictRule;
-use weft_core::flavour::Flavour;
-use weft_core::ledger::Ledger;
-use weft_core::mark::gtids::AppliedGtids;
-use weft_core::mark::runs::AppliedSet;
-use weft_core::scn::LogPosition;
-use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase, row_events};
-use weft_core::sink::merge::Merging;
-use weft_core::sink::step::{Found, Outcome, Step};
-use weft_core::stamp::{self, Resolved, Scanner};
-use weft_core::tables::{TableFilter, TableName};
-use weft_core::time::Micros;
+use weft_core::apply::applier::batch::{Apply, ApplyConfig, Batcher, MarkBase, row_events};
+use weft_core::apply::applier::merge::Merging;
+use weft_core::apply::applier::step::{Found, Outcome, Step};
+use weft_core::capture::binlog::event::{EventHeader, EventType, HEADER_BYTES};
+use weft_core::capture::binlog::format::Format;
+use weft_core::capture::binlog::rows::RowsKind;
+use weft_core::capture::binlog::table_map::TableMap;
+use weft_core::capture::binlog::write::ReplayBuilder;
+use weft_core::capture::binlog::write::mysql_format;
+use weft_core::capture::binlog::write::row_event;
+use weft_core::capture::buffer::frame;
+use weft_core::capture::ledger::Ledger;
+use weft_core::capture::mark::gtids::AppliedGtids;
+use weft_core::capture::mark::runs::AppliedSet;
+use weft_core::capture::stamp::{self, Resolved, Scanner};
+use weft_core::common::catalog::{CatalogId, Column, TableVersion};
+use weft_core::common::flavour::Flavour;
+use weft_core::common::scn::LogPosition;
+use weft_core::common::tables::{TableFilter, TableName};
+use weft_core::common::time::Micros;
+use weft_core::transport::channel::recovery::ScheduleStart;
+use weft_core::transport::channel::runs::ShardRuns;
+use weft_core::transport::channel::schedule::{ScheduleConfig, Scheduler};
+use weft_core::transport::channel::watermark::Watermark;
+use weft_core::transport::delivery::Consistency;
+use weft_core::transport::delivery::Delivery;
+use weft_core::transport::delivery::Unit;
+use weft_core::transport::filter::decide::ConflictRule;
 
 /// Rows, each in a transaction of its own.
 const ROWS: u64 = 1_000;
@@ -161,7 +161,7 @@ fn decide(rule: ConflictRule, units: Vec<Unit>, ledger: &Ledger) {
         names_versions: false,
         source: SOURCE,
         target: TARGET,
-        began_apart: false,
+        began_with_different_rows: false,
         decides: false,
         merging: Merging::No,
         passes_on: false,

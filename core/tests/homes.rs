@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use weft_core::filter::referee::PureRule;
-use weft_core::home::{
+use weft_core::cluster::home::{
     BucketMove, BucketRule, BucketSet, BucketState, HomeClaim, MapChange, MoveStep, SharedMap, SiteMap,
     rule_for,
 };
-use weft_core::instance::InstanceId;
-use weft_core::scn::Scn;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::transport::filter::resolver::PureRule;
 
 const SITES: [&str; 3] = ["a", "b", "c"];
 

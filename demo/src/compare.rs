@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Stdio;
 
-use weft_core::instance::InstanceId;
+use weft_core::common::instance::InstanceId;
 
 use super::error::DemoError;
-use super::plan::FIRST_LINES;
 use super::servers::DemoServer;
 use super::sites::{SITES, instance, program};
-use weft_mysql::ask::Ask;
+use super::workload::FIRST_LINES;
+use weft_mysql::checked_query::CheckedQuery;
 
 /// The result and output of `weft verify`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,7 +91,7 @@ pub async fn order_lines(site: usize, server: &DemoServer) -> Result<OrderLines,
 
 /// Conflicts that one site decided, from its conflict log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Decided {
+pub struct ConflictCounts {
     /// The number of conflicts that each site's change won.
     pub won_by: [u64; 2],
     /// How many of these conflicts deleted a row because another row needed its unique value.
@@ -99,7 +99,7 @@ pub struct Decided {
 }
 
 /// Conflicts decided at this site.
-pub async fn conflicts(site: usize, server: &DemoServer) -> Result<Decided, DemoError> {
+pub async fn conflicts(site: usize, server: &DemoServer) -> Result<ConflictCounts, DemoError> {
     let failed = |cause| DemoError::Query { site: SITES[site], doing: "reading the conflict log", cause };
     let mut conn = server.conn().await?;
     let rows: Vec<(String, u32, Option<u32>, u64)> = conn
@@ -113,8 +113,8 @@ pub async fn conflicts(site: usize, server: &DemoServer) -> Result<Decided, Demo
     Ok(tally(InstanceId::of(&instance(site)).0, &rows))
 }
 
-fn tally(here: u32, rows: &[(String, u32, Option<u32>, u64)]) -> Decided {
-    let mut decided = Decided::default();
+fn tally(here: u32, rows: &[(String, u32, Option<u32>, u64)]) -> ConflictCounts {
+    let mut decided = ConflictCounts::default();
     for (verdict, incoming, local, count) in rows {
         let winner = match verdict.as_str() {
             "incoming-won" | "local-evicted" => Some(*incoming),
@@ -151,7 +151,7 @@ mod tests {
                 row("parent-deleted", bj, bj, 10_000),
             ],
         );
-        assert_eq!(decided, Decided { won_by: [11_001, 110], evicted: 1_100 });
+        assert_eq!(decided, ConflictCounts { won_by: [11_001, 110], evicted: 1_100 });
     }
 
     #[test]

@@ -43,7 +43,7 @@ impl Directory {
     }
 
     /// Returns the path, unless the directory is temporary.
-    pub fn kept(&self) -> Option<&Path> {
+    pub fn permanent_path(&self) -> Option<&Path> {
         (!self.temporary).then_some(&self.path)
     }
 }
@@ -88,12 +88,12 @@ mod tests {
     fn a_named_directory_stays_and_a_temporary_one_goes() {
         let parent = tempfile::tempdir().expect("a temporary directory");
         let named = Directory::open(Some(parent.path().join("new"))).expect("it can be made");
-        let stays = named.kept().expect("it is named").to_owned();
+        let stays = named.permanent_path().expect("it is named").to_owned();
         drop(named);
         assert!(stays.exists());
         let temporary = Directory::open(None).expect("it can be made");
         let goes = temporary.path().to_owned();
-        assert!(goes.exists() && temporary.kept().is_none());
+        assert!(goes.exists() && temporary.permanent_path().is_none());
         drop(temporary);
         assert!(!goes.exists());
     }

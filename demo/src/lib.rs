@@ -9,7 +9,7 @@
 //! |---|---|
 //! | [`servers`], [`sites`] | Start and stop the servers and nodes. |
 //! | [`process`], [`logs`] | Manage child processes and their logs. |
-//! | [`plan`], [`writer`] | Generate and run the workload. |
+//! | [`workload`], [`writer`] | Generate and run the workload. |
 //! | [`probe`] | Measures the lag. |
 //! | [`settle`], [`compare`] | Wait until everything is applied, and compare the sites. |
 //! | [`progress`], [`report`] | Print the progress and the final report. |
@@ -18,7 +18,6 @@ mod compare;
 mod directory;
 mod error;
 mod logs;
-mod plan;
 mod probe;
 pub mod process;
 mod progress;
@@ -27,6 +26,7 @@ mod run;
 mod servers;
 mod settle;
 pub mod sites;
+mod workload;
 mod writer;
 
 use std::path::PathBuf;
@@ -50,12 +50,12 @@ pub struct DemoOptions {
 
 /// The servers and nodes that have been started so far.
 #[derive(Debug, Default)]
-struct Stage {
+struct DemoProcesses {
     servers: Vec<DemoServer>,
     nodes: Vec<DemoNode>,
 }
 
-impl Stage {
+impl DemoProcesses {
     /// # Errors
     /// A node has exited unexpectedly.
     fn check_alive(&mut self) -> Result<(), DemoError> {
@@ -84,9 +84,9 @@ pub async fn run(options: &DemoOptions) -> Result<bool, DemoError> {
     servers::require()?;
     let directory = Directory::open(options.directory.clone())?;
     let progress = DemoProgress::new();
-    let mut stage = Stage::default();
+    let mut processes = DemoProcesses::default();
     let shown = tokio::select! {
-        shown = run::show(&mut stage, directory.path(), options.write_for, &progress) => shown,
+        shown = run::show(&mut processes, directory.path(), options.write_for, &progress) => shown,
         _ = terminate.recv() => Err(DemoError::Interrupted),
         _ = interrupt.recv() => Err(DemoError::Interrupted),
     };
@@ -95,18 +95,18 @@ pub async fn run(options: &DemoOptions) -> Result<bool, DemoError> {
         Err(error) => matches!(error, DemoError::Interrupted),
     };
     if !is_fine {
-        for (node, log) in stage.nodes.iter().map(DemoNode::log_end) {
+        for (node, log) in processes.nodes.iter().map(DemoNode::log_end) {
             progress.step(&format!("the log of {node} ends with: {log}"));
         }
     }
     progress.step("stopping nodes and servers");
-    let cleared = stage.clear().await;
+    let cleared = processes.clear().await;
     progress.clear();
     let report = shown?;
     progress::say(&format!("\n{}", report.render().trim_end()));
     cleared?;
-    if let Some(kept) = directory.kept() {
-        progress::say(&format!("the demo's files are in {}", kept.display()));
+    if let Some(permanent_path) = directory.permanent_path() {
+        progress::say(&format!("the demo's files are in {}", permanent_path.display()));
     }
     Ok(report.is_identical())
 }

@@ -10,7 +10,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at};
 use super::error::DemoError;
 use super::servers;
 use super::sites::SITES;
-use weft_mysql::ask::Ask;
+use weft_mysql::checked_query::CheckedQuery;
 
 const EVERY: Duration = Duration::from_millis(100);
 /// The polling interval, which is the resolution of the measurement.

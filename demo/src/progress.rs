@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use weft_actors::status::ChannelStatus;
-use weft_core::lines::plain;
+use weft_core::common::terminal_text::plain;
 
 use crate::report::grouped;
 use crate::sites::{DIRECTIONS, SITES};

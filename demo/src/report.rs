@@ -4,9 +4,9 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use super::compare::{Checksum, Decided, OrderLines, Verified};
-use super::plan::FIRST_LINES;
+use super::compare::{Checksum, ConflictCounts, OrderLines, Verified};
 use super::sites::{DIRECTIONS, SITES};
+use super::workload::FIRST_LINES;
 use super::writer::WrittenCounts;
 
 /// Lines of `weft verify` that are shown when the sides differ.
@@ -22,7 +22,7 @@ pub struct DemoReport {
     pub applied: [DirectionCounts; 2],
     pub lag: [Option<Lag>; 2],
     /// By the site that decided.
-    pub decided: [Decided; 2],
+    pub decided: [ConflictCounts; 2],
     /// By site.
     pub order_lines: [OrderLines; 2],
     /// The time from the last write until everything was applied. The error says what was still missing.
@@ -267,7 +267,7 @@ mod tests {
                 2],
             applied: [DirectionCounts { transactions: 3_000, rows: 1, rows_skipped: 2 }; 2],
             lag: [Lag::of(vec![ms(3)]), None],
-            decided: [Decided { won_by: [4, 5], evicted: 1 }, Decided::default()],
+            decided: [ConflictCounts { won_by: [4, 5], evicted: 1 }, ConflictCounts::default()],
             order_lines: [OrderLines { cascaded: 17, orphans: 0 }; 2],
             settled: Ok(ms(250)),
             verified: Verified { identical: true, lines: vec![String::from("identical: 4 tables")] },

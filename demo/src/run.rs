@@ -15,70 +15,70 @@ use super::report::{DemoReport, DirectionCounts, Lag};
 use super::servers::DemoServer;
 use super::sites::{AdminUrl, DIRECTIONS, DemoNode, SITES, SitePorts, channel_of, write_config};
 use super::writer::{Counters, Timetable};
-use super::{Stage, compare, plan, servers, settle, writer};
-use weft_mysql::ask::Ask;
+use super::{DemoProcesses, compare, servers, settle, workload, writer};
+use weft_mysql::checked_query::CheckedQuery;
 
 /// Every demo runs the same transactions. Which of them conflict depends on timing.
 const SEED: u64 = 20;
 const SETTLE_WITHIN: Duration = Duration::from_secs(60);
 
-/// Runs the demo in `directory`. Started processes are recorded in `stage`, so the caller can stop them after
+/// Runs the demo in `directory`. Started processes are recorded in `processes`, so the caller can stop them after
 /// a failure or cancellation.
 pub async fn show(
-    stage: &mut Stage,
+    processes: &mut DemoProcesses,
     directory: &Path,
     write_for: Duration,
     progress: &DemoProgress,
 ) -> Result<DemoReport, DemoError> {
-    let ports = start_servers(stage, directory, progress).await?;
+    let ports = start_servers(processes, directory, progress).await?;
     let config = write_config(directory, &ports)?;
     progress.step(&format!("starting two nodes, {}-1 and {}-1", SITES[0], SITES[1]));
     for (site, ports) in ports.iter().enumerate() {
-        stage.nodes.push(DemoNode::start(&config, site, *ports)?);
+        processes.nodes.push(DemoNode::start(&config, site, *ports)?);
     }
-    for node in &mut stage.nodes {
+    for node in &mut processes.nodes {
         node.wait_until_ready().await?;
     }
 
     progress
         .step(&format!("copying the tables and rows of site {} to the empty site {}", SITES[0], SITES[1]));
-    settle::settle(stage, SETTLE_WITHIN).await?.map_err(DemoError::NotCopied)?;
+    settle::settle(processes, SETTLE_WITHIN).await?.map_err(DemoError::NotCopied)?;
 
     progress.step(&format!("writing at both sites for {} s", write_for.as_secs_f32()));
     progress.step(&format!(
         "to follow the changes, run this in another terminal: {}",
-        stage.nodes[0].admin().curl()
+        processes.nodes[0].admin().curl()
     ));
     let counters = [Counters::default(), Counters::default()];
     let samples = [Samples::default(), Samples::default()];
-    write(stage, write_for, &counters, &samples, progress).await?;
+    write(processes, write_for, &counters, &samples, progress).await?;
 
     progress.step("waiting until all changes are applied");
     let began = Instant::now();
-    let settled = settle::settle(stage, SETTLE_WITHIN).await?.map(|()| began.elapsed());
+    let settled = settle::settle(processes, SETTLE_WITHIN).await?.map(|()| began.elapsed());
     progress.step("comparing the two sites");
-    let channels = channels(&admins(stage)).await;
+    let channels = channels(&admins(processes)).await;
     Ok(DemoReport {
         wrote_for: write_for,
         written: counters.each_ref().map(Counters::read),
         applied: channels.map(|channel| channel.as_ref().map(applied).unwrap_or_default()),
         lag: samples.each_ref().map(|samples| Lag::of(samples.read())),
         decided: [
-            compare::conflicts(0, &stage.servers[0]).await?,
-            compare::conflicts(1, &stage.servers[1]).await?,
+            compare::conflicts(0, &processes.servers[0]).await?,
+            compare::conflicts(1, &processes.servers[1]).await?,
         ],
         order_lines: [
-            compare::order_lines(0, &stage.servers[0]).await?,
-            compare::order_lines(1, &stage.servers[1]).await?,
+            compare::order_lines(0, &processes.servers[0]).await?,
+            compare::order_lines(1, &processes.servers[1]).await?,
         ],
         settled,
         verified: compare::verify(&config).await?,
-        checksums: compare::checksums(&stage.servers).await?,
+        checksums: compare::checksums(&processes.servers).await?,
     })
 }
 
 async fn start_servers(
-    stage: &mut Stage,
+    processes: &mut DemoProcesses,
     directory: &Path,
     progress: &DemoProgress,
 ) -> Result<[SitePorts; 2], DemoError> {
@@ -91,11 +91,11 @@ async fn start_servers(
     let [a, b, c, d, e, f] = servers::free_ports()?;
     let ports = [SitePorts { server: a, peer: b, admin: c }, SitePorts { server: d, peer: e, admin: f }];
     for (site, ports) in SITES.into_iter().zip(ports) {
-        stage.servers.push(DemoServer::start(directory, site, ports.server).await?);
+        processes.servers.push(DemoServer::start(directory, site, ports.server).await?);
     }
     let failed = |cause| DemoError::Query { site: SITES[0], doing: "creating the tables", cause };
-    let mut conn = stage.servers[0].conn().await?;
-    for statement in plan::schema() {
+    let mut conn = processes.servers[0].conn().await?;
+    for statement in workload::schema() {
         conn.query_drop(statement).await.map_err(failed)?;
     }
     conn.disconnect().await.map_err(failed)?;
@@ -104,7 +104,7 @@ async fn start_servers(
 
 /// Writes and measures until the time is over.
 async fn write(
-    stage: &mut Stage,
+    processes: &mut DemoProcesses,
     write_for: Duration,
     counters: &[Counters; 2],
     samples: &[Samples; 2],
@@ -112,7 +112,7 @@ async fn write(
 ) -> Result<(), DemoError> {
     let begin = Instant::now();
     let timetable = Timetable { seed: SEED, begin, end: begin + write_for };
-    let ports = [stage.servers[0].port, stage.servers[1].port];
+    let ports = [processes.servers[0].port, processes.servers[1].port];
     let writers = (0..2).map(|site| writer::write(site, ports[site], timetable, &counters[site]));
     let probes = DIRECTIONS.iter().zip(samples).map(|(&(from, to), samples)| {
         probe::measure((from, to), (ports[from], ports[to]), timetable.end, samples)
@@ -121,7 +121,7 @@ async fn write(
         tokio::try_join!(futures::future::try_join_all(writers), futures::future::try_join_all(probes))
     };
     tokio::pin!(work);
-    let admins = admins(stage);
+    let admins = admins(processes);
     let mut ticks = interval(progress.interval());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
@@ -129,7 +129,7 @@ async fn write(
             done = &mut work => return done.map(|_| ()),
             _ = ticks.tick() => {}
         }
-        stage.check_alive()?;
+        processes.check_alive()?;
         // The writers keep running during this request, so a node that hangs does not block them.
         let channels = tokio::select! {
             done = &mut work => return done.map(|_| ()),
@@ -141,8 +141,8 @@ async fn write(
     }
 }
 
-fn admins(stage: &Stage) -> Vec<AdminUrl> {
-    stage.nodes.iter().map(DemoNode::admin).collect()
+fn admins(processes: &DemoProcesses) -> Vec<AdminUrl> {
+    processes.nodes.iter().map(DemoNode::admin).collect()
 }
 
 /// Fetches the status of each direction from its target's node.

@@ -8,8 +8,8 @@ use weft_actors::status::ChannelState;
 use super::error::DemoError;
 use super::servers::DemoServer;
 use super::sites::{DIRECTIONS, SITES, channel_of, source_of};
-use super::{Stage, compare};
-use weft_mysql::ask::Ask;
+use super::{DemoProcesses, compare};
+use weft_mysql::checked_query::CheckedQuery;
 
 /// Applying a change may lead to further ones, such as evictions, cascades and rows that the other site asks for. The other
 /// site must then apply those. The last of so many rounds finds nothing new, unless an orphan is still waiting for its order.
@@ -22,17 +22,22 @@ type FilePosition = (String, u64);
 /// Waits up to `patience` until both directions have applied everything in the servers' binlogs.
 ///
 /// `Ok(Err(…))` says what was still missing when the time was up.
-pub async fn settle(stage: &mut Stage, patience: Duration) -> Result<Result<(), String>, DemoError> {
+pub async fn settle(
+    processes: &mut DemoProcesses,
+    patience: Duration,
+) -> Result<Result<(), String>, DemoError> {
     let began = Instant::now();
     for round in 1.. {
         let mut places = Vec::new();
-        for (site, server) in stage.servers.iter().enumerate() {
+        for (site, server) in processes.servers.iter().enumerate() {
             places.push(place(site, server).await?);
         }
         for direction in DIRECTIONS {
             loop {
-                let Err(missing) = is_applied(stage, direction, &places[direction.0]).await else { break };
-                stage.check_alive()?;
+                let Err(missing) = is_applied(processes, direction, &places[direction.0]).await else {
+                    break;
+                };
+                processes.check_alive()?;
                 if began.elapsed() > patience {
                     return Ok(Err(missing));
                 }
@@ -42,7 +47,7 @@ pub async fn settle(stage: &mut Stage, patience: Duration) -> Result<Result<(), 
         if round < ROUNDS {
             continue;
         }
-        match orphans(stage).await? {
+        match orphans(processes).await? {
             0 => break,
             left if began.elapsed() > patience => {
                 return Ok(Err(format!("{left} order lines have no order")));
@@ -54,9 +59,9 @@ pub async fn settle(stage: &mut Stage, patience: Duration) -> Result<Result<(), 
 }
 
 /// Counts the orphaned order lines at both sites.
-async fn orphans(stage: &Stage) -> Result<u64, DemoError> {
+async fn orphans(processes: &DemoProcesses) -> Result<u64, DemoError> {
     let mut count = 0;
-    for (site, server) in stage.servers.iter().enumerate() {
+    for (site, server) in processes.servers.iter().enumerate() {
         count += compare::order_lines(site, server).await?.orphans;
     }
     Ok(count)
@@ -74,10 +79,14 @@ async fn place(site: usize, server: &DemoServer) -> Result<FilePosition, DemoErr
 }
 
 /// Whether the direction has applied everything before `place`; if not, what is missing.
-async fn is_applied(stage: &Stage, direction: (usize, usize), place: &FilePosition) -> Result<(), String> {
+async fn is_applied(
+    processes: &DemoProcesses,
+    direction: (usize, usize),
+    place: &FilePosition,
+) -> Result<(), String> {
     let (from, to) = direction;
     let unreachable = |error: reqwest::Error| format!("a node does not respond: {error}");
-    let report = stage.nodes[from].admin().status().await.map_err(unreachable)?;
+    let report = processes.nodes[from].admin().status().await.map_err(unreachable)?;
     let source = source_of(&report, from).ok_or("the node's status does not list the source instance")?;
     let captured = source.file.as_deref().and_then(parse_place);
     if captured.as_ref().is_none_or(|captured| captured < place) {
@@ -88,9 +97,9 @@ async fn is_applied(stage: &Stage, direction: (usize, usize), place: &FilePositi
         ));
     }
     // The status is read again, because the SCN in one report may be older than its binlog position.
-    let report = stage.nodes[from].admin().status().await.map_err(unreachable)?;
+    let report = processes.nodes[from].admin().status().await.map_err(unreachable)?;
     let newest = source_of(&report, from).and_then(|source| source.scn.clone());
-    let report = stage.nodes[to].admin().status().await.map_err(unreachable)?;
+    let report = processes.nodes[to].admin().status().await.map_err(unreachable)?;
     let channel = channel_of(&report, direction).ok_or("the node's status does not list the channel")?;
     if channel.state == ChannelState::Running && channel.watermark >= newest {
         return Ok(());

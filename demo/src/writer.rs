@@ -7,10 +7,10 @@ use mysql_async::{Conn, Error};
 use tokio::time::Instant;
 
 use super::error::DemoError;
-use super::plan::{self, ChangeKind, DemoStatement};
 use super::servers;
 use super::sites::SITES;
-use weft_mysql::ask::Ask;
+use super::workload::{self, ChangeKind, DemoStatement};
+use weft_mysql::checked_query::CheckedQuery;
 
 /// The number of connections for each site.
 const SESSIONS: u64 = 4;
@@ -19,7 +19,7 @@ const PER_SECOND: u64 = 300;
 
 const DUPLICATE_KEY: u16 = 1062;
 /// Lock wait timeout, deadlock: <https://mariadb.com/kb/en/mariadb-error-code-reference/>.
-const GAVE_WAY: [u16; 2] = [1205, 1213];
+const LOCK_ERRORS: [u16; 2] = [1205, 1213];
 
 /// What a site wrote so far.
 #[derive(Debug, Default)]
@@ -109,10 +109,10 @@ async fn write_session(
             break;
         }
         tokio::time::sleep_until(due).await;
-        let statements = plan::transaction(timetable.seed, site, number);
+        let statements = workload::transaction(timetable.seed, site, number);
         match commit(&mut conn, &statements).await {
             Ok(written) => counters.add(&written),
-            Err(Error::Server(error)) if error.code == DUPLICATE_KEY || GAVE_WAY.contains(&error.code) => {
+            Err(Error::Server(error)) if error.code == DUPLICATE_KEY || LOCK_ERRORS.contains(&error.code) => {
                 let rolled_back = conn.query_drop("ROLLBACK").await;
                 rolled_back.map_err(|cause| failed(site, cause))?;
                 counters.add(&WrittenCounts { refused: 1, ..WrittenCounts::default() });

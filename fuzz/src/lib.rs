@@ -69,6 +69,6 @@ pub fn held_within(bytes_max: usize, work: impl FnOnce()) {
 }
 
 /// The formats of the servers that the corpus was recorded from: MariaDB's, MySQL's.
-pub fn formats() -> &'static [weft_core::binlog::format::Format; 2] {
+pub fn formats() -> &'static [weft_core::capture::binlog::format::Format; 2] {
     targets::stream::formats()
 }

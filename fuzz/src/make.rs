@@ -2,23 +2,23 @@
 
 use arbitrary::{Result, Unstructured};
 use bytes::Bytes;
-use weft_core::buffer::row_filter::RowFilter;
-use weft_core::catalog::{CatalogId, Column, TableVersion};
-use weft_core::gtid::{Gtid, GtidSource, MySqlGtid, NUMBER_MAX, Tag, Uuid};
-use weft_core::instance::InstanceId;
-use weft_core::key_hash::KeyHash;
-use weft_core::mark::codec::TIME_MAX;
-use weft_core::mark::gtids::{AppliedGtids, GtidSeries, PulledGtid};
-use weft_core::mark::{Carried, Eviction, Mark, Named, Noted, ScnRange};
-use weft_core::scn::Scn;
-use weft_core::tables::{TableFilter, TableName};
-use weft_core::time::Micros;
-use weft_core::transaction::note::{RemovalId, RowNote};
-use weft_core::transaction::{
+use weft_core::capture::buffer::row_filter::RowFilter;
+use weft_core::capture::mark::codec::TIME_MAX;
+use weft_core::capture::mark::gtids::{AppliedGtids, GtidSeries, PulledGtid};
+use weft_core::capture::mark::{Carried, Eviction, Mark, NamedKeys, NotedKeys, ScnRange};
+use weft_core::common::catalog::{CatalogId, Column, TableVersion};
+use weft_core::common::gtid::{Gtid, GtidSource, MySqlGtid, NUMBER_MAX, Tag, Uuid};
+use weft_core::common::instance::InstanceId;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::{TableFilter, TableName};
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::note::{RemovalId, RowNote};
+use weft_core::common::transaction::{
     Body, Ddl, DdlKind, Moved, ParentSide, ParentStamp, Part, RowKind, RowStamp, Rows, SilentKey, Span,
     TableUse, Transaction, TransactionHeader, UniqueStamp,
 };
-use weft_core::version::Version;
+use weft_core::common::version::Version;
 
 /// Instances and tables that meet each other.
 const ORIGINS: u32 = 3;
@@ -93,11 +93,11 @@ pub fn mark(u: &mut Unstructured<'_>) -> Result<Mark> {
         })?,
         gtids: applied_gtids(u)?,
         named: list(u, |u| {
-            Ok(Named { version: version(u)?, keys: [vec![key(u)?], list(u, key)?].concat() })
+            Ok(NamedKeys { version: version(u)?, keys: [vec![key(u)?], list(u, key)?].concat() })
         })?,
         evictions: list(u, |u| Ok(Eviction { key: key(u)?, version: version(u)?, events: bytes(u)? }))?,
         carried: list(u, |u| Ok(Carried { key: key(u)?, version: version(u)?, events: bytes(u)? }))?,
-        notes: list(u, |u| Ok(Noted { version: version(u)?, note: note(u)?, keys: list(u, key)? }))?,
+        notes: list(u, |u| Ok(NotedKeys { version: version(u)?, note: note(u)?, keys: list(u, key)? }))?,
         requests: list(u, |u| Ok(Carried { key: key(u)?, version: version(u)?, events: bytes(u)? }))?,
     })
 }

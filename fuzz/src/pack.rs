@@ -1,8 +1,8 @@
 //! Splits a fuzz input into several events or frames at a separator, so that mutating one leaves the others
 //! intact. It also fixes lengths and checksums, which the fuzzer would never guess.
 
-use weft_core::binlog::event::HEADER_BYTES;
-use weft_core::buffer::frame::{FRAME_ALIGN, FRAME_FORMAT, PREFIX_BYTES};
+use weft_core::capture::binlog::event::HEADER_BYTES;
+use weft_core::capture::buffer::frame::{FRAME_ALIGN, FRAME_FORMAT, PREFIX_BYTES};
 
 /// Stands between two pieces.
 pub const BETWEEN: &[u8; 4] = b"\xfeEV\xfe";
@@ -45,7 +45,7 @@ pub fn with_checksum(event: &[u8]) -> Vec<u8> {
 }
 
 /// Makes a frame's magic, lengths and checksums right, so that what is behind them is reached.
-pub fn mend_frame(mut frame: Vec<u8>) -> Vec<u8> {
+pub fn with_valid_framing(mut frame: Vec<u8>) -> Vec<u8> {
     frame.truncate(frame.len() / FRAME_ALIGN * FRAME_ALIGN);
     let Some(content) = frame.len().checked_sub(PREFIX_BYTES + CRC_BYTES) else { return frame };
     let asked = u32::from_le_bytes(frame[12..16].try_into().expect("four bytes")) as usize;

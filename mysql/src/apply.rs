@@ -4,59 +4,59 @@
 //!
 //! | Modules | Purpose |
 //! |---|---|
-//! | `recover`, `lock` | Take over a direction, and end the previous owner's sessions. |
+//! | `recover`, `owner_locks` | Take over a direction, and end the previous owner's sessions. |
 //! | `marks`, `rewind` | Read and write `weft.mark`, and move a direction's position. |
-//! | `session`, `ahead` | Run the steps of a batch on a shard's session, in few round trips. |
-//! | `holding`, `lines`, `links` | Hold tables, and store the held-table queues. |
-//! | `statements`, `reservation` | Run and record replicated DDL, and keep other `ALTER`s from overtaking it. |
+//! | `session`, `deferred` | Run the steps of a batch on a shard's session, in few round trips. |
+//! | `holding`, `held_queues`, `foreign_key_graph` | Hold tables, and store the held-table queues. |
+//! | `ddl_session`, `reservation` | Run and record replicated DDL, and keep other `ALTER`s from overtaking it. |
 //! | `shape`, `metadata_lock`, `dictionary` | Lock the target's table definitions, and verify them in each transaction. |
-//! | `mapping`, `absent` | Match source columns to target columns, and handle missing ones. |
-//! | `history`, `filling` | Look up dropped and added columns in the target's schema history. |
-//! | `taken`, `present` | Query the target's tables outside of any batch. |
+//! | `mapping`, `missing_column` | Match source columns to target columns, and handle missing ones. |
+//! | `history`, `added_column` | Look up dropped and added columns in the target's schema history. |
+//! | `removed_data`, `table_queries` | Query the target's tables outside of any batch. |
 //! | `cascade_keys`, `orphan_log` | Track cascading foreign keys, and rows without a parent. |
-//! | `docket` | Reads pending conflicts, and writes the row that a rule chooses. |
-//! | `notes`, `discards` | Record skipped changes, rewinds and skipped rows in the conflict log. |
+//! | `pending_conflicts` | Reads pending conflicts, and writes the row that a rule chooses. |
+//! | `operator_log`, `discards` | Record skipped changes, rewinds and skipped rows in the conflict log. |
 //! | `unverified` | Marks tables that must be compared. |
-//! | `table_session`, `packed` | Read rows for repairs and copies, and encode them as row images. |
-//! | `sql`, `values`, `lenient` | Build and run statements that find and write rows. |
-//! | `json`, `exact` | Encode rows for the conflict log, as JSON and as SQL literals. |
-//! | `errors`, `working` | Classify server errors, and detect unresponsive sessions. |
+//! | `table_session`, `row_packer` | Read rows for repairs and copies, and encode them as row images. |
+//! | `sql`, `values`, `non_strict` | Build and run statements that find and write rows. |
+//! | `json`, `row_literals` | Encode rows for the conflict log, as JSON and as SQL literals. |
+//! | `errors`, `watchdog` | Classify server errors, and detect unresponsive sessions. |
 
-mod absent;
-mod ahead;
+mod added_column;
 mod cascade_keys;
+mod ddl_session;
+mod deferred;
 mod dictionary;
 mod discards;
-pub mod docket;
 mod errors;
-mod exact;
-mod filling;
+mod foreign_key_graph;
+mod held_queues;
 pub mod history;
 mod holding;
 mod json;
-mod lenient;
-mod lines;
-mod links;
-mod lock;
 mod mapping;
 mod marks;
 mod metadata_lock;
-mod notes;
+mod missing_column;
+mod non_strict;
+mod operator_log;
 pub mod orphan_log;
-mod packed;
-mod present;
+mod owner_locks;
+pub mod pending_conflicts;
 mod recover;
+mod removed_data;
 mod reservation;
 mod rewind;
+mod row_literals;
+mod row_packer;
 mod session;
 mod shape;
 mod sql;
-mod statements;
+mod table_queries;
 pub mod table_session;
-mod taken;
 mod unverified;
 mod values;
-mod working;
+mod watchdog;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
@@ -65,32 +65,32 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use mysql_async::Row;
-use weft_actors::board::Board;
 use weft_actors::ports::{Recovered, Session, SourceError, Target, TargetError};
+use weft_actors::shared_cell::SharedCell;
 use weft_actors::upgrade::UpgradeGate;
-use weft_core::cascade::CascadeGraph;
-use weft_core::channel::order::OrderedTables;
-use weft_core::channel::statement::Taken;
-use weft_core::filter::transform::Transforms;
-use weft_core::hold::line::LineId;
-use weft_core::instance::InstanceId;
-use weft_core::mark::Epoch;
-use weft_core::scn::Scn;
-pub use weft_core::sink::apply::row_events;
-use weft_core::stop::StopCode;
-use weft_core::tables::TableFilter;
-use weft_core::unverified::{Doubt, DoubtCause};
+pub use weft_core::apply::applier::batch::row_events;
+use weft_core::apply::hold::queue::QueueId;
+use weft_core::capture::mark::Epoch;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::StopCode;
+use weft_core::common::tables::TableFilter;
+use weft_core::common::unverified::{Doubt, DoubtCause};
+use weft_core::transport::cascade::CascadeGraph;
+use weft_core::transport::channel::ordered_tables::OrderedTables;
+use weft_core::transport::channel::statement::RemovedByStatement;
+use weft_core::transport::filter::transform::Transforms;
 
-use super::ask::Ask;
+use super::checked_query::CheckedQuery;
 use super::conn::Conn;
 use super::connect::{ConnectError, Endpoint, SessionRole, connect};
 use super::replicas::ReplicaWatch;
 use super::servers::{Primary, Servers};
-use cascade_keys::KnownCascades;
+use cascade_keys::CascadeKeyCache;
 use errors::{StepFailure, classify};
 use history::TargetHistory;
-pub use marks::LINES_GUARD;
-use shape::KnownShapes;
+pub use marks::HELD_QUEUES_GUARD;
+use shape::ShapeCache;
 
 /// The configuration of one direction's target.
 #[derive(Debug, Clone)]
@@ -134,7 +134,7 @@ pub struct TargetOptions {
     /// Decides the formats of marks and conflict records, and when corrections may begin.
     pub upgrade: UpgradeGate,
     /// The held-table queue that this target applies, or `None` for the direction's main queue.
-    pub line: Option<LineId>,
+    pub line: Option<QueueId>,
 }
 
 impl TargetOptions {
@@ -165,10 +165,10 @@ impl TargetOptions {
     }
 
     /// Opens a session that may write marks. It takes no gap locks, which would block the marks of other
-    /// directions. [User-level locks](lock::shut_out) keep the owners of one direction apart.
-    async fn connect_marking(&self) -> Result<Conn, TargetError> {
+    /// directions. [User-level locks](owner_locks::end_previous_owner) keep the owners of one direction apart.
+    async fn connect_for_marks(&self) -> Result<Conn, TargetError> {
         let conn = connect(&self.endpoint, SessionRole::Apply).await?;
-        working::watched(self, conn, |mut conn| async move {
+        watchdog::watched(self, conn, |mut conn| async move {
             conn.query_drop("SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED")
                 .await
                 .map_err(|error| self.failure(&error, "opening a session"))?;
@@ -196,7 +196,7 @@ impl TargetOptions {
     }
 
     /// The same options for another queue of the direction.
-    fn of_line(&self, line: Option<LineId>) -> TargetOptions {
+    fn for_queue(&self, line: Option<QueueId>) -> TargetOptions {
         TargetOptions { line, ..self.clone() }
     }
 
@@ -228,9 +228,9 @@ pub struct ServerTarget {
     /// The instance is not captured, so each recovery must find its primary.
     finds_primary: bool,
     ours: OurConnections,
-    shapes: Arc<KnownShapes>,
-    cascades: KnownCascades,
-    ordered: Board<OrderedTables>,
+    shapes: Arc<ShapeCache>,
+    cascades: CascadeKeyCache,
+    ordered: SharedCell<OrderedTables>,
     scans: session::HolderScans,
     /// The epoch that our last recovery raised the marks to; 0 before the first.
     raised: AtomicU64,
@@ -259,8 +259,8 @@ impl ServerTarget {
             finds_primary: !captured,
             ours: OurConnections::default(),
             shapes: Arc::default(),
-            cascades: KnownCascades::default(),
-            ordered: Board::default(),
+            cascades: CascadeKeyCache::default(),
+            ordered: SharedCell::default(),
             scans: session::HolderScans::default(),
             raised: AtomicU64::new(0),
             server_id: AtomicU32::new(0),
@@ -321,7 +321,7 @@ impl Target for ServerTarget {
         })
     }
 
-    fn ordered_tables(&self) -> Board<OrderedTables> {
+    fn ordered_tables(&self) -> SharedCell<OrderedTables> {
         self.ordered.clone()
     }
 
@@ -340,7 +340,9 @@ impl Target for ServerTarget {
     fn owned_by_other(&self) -> BoxFuture<'_, Result<bool, TargetError>> {
         let raised = Epoch(self.raised.load(Ordering::Relaxed));
         // The server of the last recovery may be gone.
-        Box::pin(async move { lock::owned_by_other(&*self.at_primary().await?, &self.ours, raised).await })
+        Box::pin(
+            async move { owner_locks::owned_by_other(&*self.at_primary().await?, &self.ours, raised).await },
+        )
     }
 
     fn may_rewind(&self, to: Scn) -> BoxFuture<'_, Result<(), TargetError>> {
@@ -367,8 +369,8 @@ impl Target for ServerTarget {
         })
     }
 
-    fn has_any<'a>(&'a self, taken: &'a Taken) -> BoxFuture<'a, Result<bool, TargetError>> {
-        Box::pin(async move { taken::has_any(&self.options(), taken).await })
+    fn has_any<'a>(&'a self, taken: &'a RemovedByStatement) -> BoxFuture<'a, Result<bool, TargetError>> {
+        Box::pin(async move { removed_data::has_any(&self.options(), taken).await })
     }
 
     fn mark_unverified<'a>(&'a self, doubt: &'a Doubt) -> BoxFuture<'a, Result<(), TargetError>> {
@@ -384,7 +386,7 @@ impl Target for ServerTarget {
     fn record_skip<'a>(&'a self, scn: Scn, what: &'a str) -> BoxFuture<'a, Result<(), TargetError>> {
         // An operator may have run the skipped statement by hand.
         self.cascades.expire();
-        Box::pin(async move { notes::record_skip(&self.options(), scn, what).await })
+        Box::pin(async move { operator_log::record_skip(&self.options(), scn, what).await })
     }
 }
 

@@ -1,6 +1,6 @@
 //! Lets the binlog archiver read from an instance's servers.
 //!
-//! [`ArchivedServers`] lists a server's binlog files and opens dumps of them. [`LeadGauge`] measures how far
+//! [`ArchivedServers`] lists a server's binlog files and opens dumps of them. [`ArchiveLagGauge`] measures how far
 //! the primary's binlog is ahead of the archive.
 
 use std::sync::Arc;
@@ -10,13 +10,13 @@ use futures::future::BoxFuture;
 use mysql_async::Error;
 use weft_actors::ports::archive::{ArchiveSource, BinlogDumps, ServerBinlog};
 use weft_actors::ports::{EventStream, SourceError, StreamFrom};
-use weft_core::archive::file::ServerFacts;
-use weft_core::archive::lead::DatabaseLead;
-use weft_core::archive::listing::Listing;
-use weft_core::binlog::primary::Promotion;
-use weft_core::flavour::Flavour;
+use weft_core::capture::binlog::primary::Promotion;
+use weft_core::common::flavour::Flavour;
+use weft_core::outputs::archive::file::ServerFacts;
+use weft_core::outputs::archive::lag::ArchiveLag;
+use weft_core::outputs::archive::listing::Listing;
 
-use super::ask::Ask;
+use super::checked_query::CheckedQuery;
 use super::conn::Conn;
 use super::connect::{Endpoint, SessionRole, connect};
 use super::identify::{binlog_position, identify, parse_gtid};
@@ -80,29 +80,29 @@ impl BinlogDumps for ServerDumps {
 }
 
 /// Repeatedly measures how far the primary's binlog is ahead of the archive, reusing one session.
-pub struct LeadGauge {
+pub struct ArchiveLagGauge {
     servers: Arc<Servers>,
     /// The reused session, and the id of its server.
-    kept: Option<(Conn, u32)>,
+    cached: Option<(Conn, u32)>,
 }
 
-impl LeadGauge {
+impl ArchiveLagGauge {
     /// Does not connect yet.
-    pub fn new(servers: Arc<Servers>) -> LeadGauge {
-        LeadGauge { servers, kept: None }
+    pub fn new(servers: Arc<Servers>) -> ArchiveLagGauge {
+        ArchiveLagGauge { servers, cached: None }
     }
 
     /// Returns `None` if the server that wrote the newest archived file does not respond, is no longer the
     /// primary, or has a different binlog.
-    pub async fn measure(&mut self, listing: &Listing) -> Option<DatabaseLead> {
+    pub async fn measure(&mut self, listing: &Listing) -> Option<ArchiveLag> {
         let newest = listing.newest()?;
         let asking = self.files_from(newest.server.server_id, &newest.log_name);
-        DatabaseLead::measure(listing, &tokio::time::timeout(MEASURE_MAX, asking).await.ok()??)
+        ArchiveLag::measure(listing, &tokio::time::timeout(MEASURE_MAX, asking).await.ok()??)
     }
 
     /// The session is not reused if the call fails or is cancelled.
     async fn files_from(&mut self, server_id: u32, archived: &str) -> Option<Vec<(String, u64)>> {
-        let mut conn = match self.kept.take().filter(|(_, id)| *id == server_id) {
+        let mut conn = match self.cached.take().filter(|(_, id)| *id == server_id) {
             Some((conn, _)) => conn,
             None => session_at(&self.servers, server_id).await?,
         };
@@ -121,7 +121,7 @@ impl LeadGauge {
         // Before a planned switch the primary is read-only, and stays the primary until another one is promoted.
         let is_primary = conn.takes_writes().await.ok()?
             || self.servers.promotion_over(server_id, None).await == Promotion::None;
-        self.kept = Some((conn, server_id));
+        self.cached = Some((conn, server_id));
         is_primary.then_some(files)
     }
 }

@@ -1,9 +1,9 @@
 //! Asks a server which AUTO_INCREMENT values it generates, and for which columns.
 
-use weft_core::channel::auto_increment::AutoIncrementSeries;
-use weft_core::tables::TableName;
+use weft_core::common::tables::TableName;
+use weft_core::transport::channel::auto_increment::AutoIncrementSeries;
 
-use super::ask::Ask;
+use super::checked_query::CheckedQuery;
 use super::connect::{SessionRole, connect};
 use super::definition::{Aspect, Definitions, Scope};
 use super::servers::Servers;

@@ -6,17 +6,17 @@ use std::time::Duration;
 use futures::FutureExt;
 use mysql_async::Error;
 use weft_actors::ports::SourceError;
-use weft_core::flavour::Flavour;
-use weft_core::gtid::{Gtid, GtidPosition, GtidState};
-use weft_core::scn::LogPosition;
+use weft_core::common::flavour::Flavour;
+use weft_core::common::gtid::{Gtid, GtidPosition, GtidState};
+use weft_core::common::scn::LogPosition;
 
-use super::ask::Ask;
+use super::checked_query::CheckedQuery;
 use super::conn::Conn;
 use super::identify::{binlog_position, no_binlog};
-use super::lane::Lane;
+use super::reusable_session::ReusableSession;
 use super::servers::Servers;
 
-const ANSWER_MAX: Duration = Duration::from_secs(3);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The end of a server's binlog. Every commit that a client had seen before the query is at or before this
 /// position.
@@ -31,7 +31,7 @@ pub struct BinlogEndReader {
     /// The instance's full name, for messages.
     instance: String,
     servers: Arc<Servers>,
-    lane: Lane,
+    session: ReusableSession,
 }
 
 /// The results of one reading.
@@ -48,7 +48,7 @@ impl BinlogEndReader {
     pub fn new(instance: &str, servers: Arc<Servers>) -> BinlogEndReader {
         BinlogEndReader {
             instance: instance.to_owned(),
-            lane: Lane::new(servers.clone(), ANSWER_MAX),
+            session: ReusableSession::new(servers.clone(), REPLY_TIMEOUT),
             servers,
         }
     }
@@ -61,7 +61,7 @@ impl BinlogEndReader {
     pub async fn read(&self, required: &GtidPosition) -> Result<Option<BinlogEnd>, SourceError> {
         let with_gtids = !required.is_empty();
         let reply =
-            self.lane.run("reading the binlog position", |conn| ask(conn, with_gtids).boxed()).await?;
+            self.session.run("reading the binlog position", |conn| ask(conn, with_gtids).boxed()).await?;
         let BinlogEndReply { server_id, is_writable, gtid_state, binlog } = reply;
         let instance = &self.instance;
         let position = binlog.and_then(|(file, log_pos)| LogPosition::in_file(&file, log_pos));

@@ -2,9 +2,9 @@
 //! replicated.
 
 use mysql_async::{Error, Row};
-use weft_core::tables::{TableName, WEFT_SCHEMA};
+use weft_core::common::tables::{TableName, WEFT_SCHEMA};
 
-use crate::ask::Ask;
+use crate::checked_query::CheckedQuery;
 use crate::conn::Conn;
 use crate::definition::{Aspect, Definitions, Scope};
 

@@ -4,9 +4,9 @@
 //! dumped only by GTID. If MySQL's `log_bin` contains two or more dots, the binlog is a single file, which is
 //! emptied at every rotation and restart.
 
-use weft_core::binlog::resume::{log_name, split_log_name};
+use weft_core::capture::binlog::resume::{log_name, split_log_name};
 
-use super::ask::Ask;
+use super::checked_query::CheckedQuery;
 use super::conn::Conn;
 
 /// The fix for a binlog that is stored in a storage engine.

@@ -1,4 +1,4 @@
-//! Reads the foreign keys that [change rows by themselves](weft_core::cascade), and whether a server logs those rows.
+//! Reads the foreign keys that [change rows by themselves](weft_core::transport::cascade), and whether a server logs those rows.
 //!
 //! Their actions come from `SHOW CREATE TABLE`, because MariaDB hides them in `information_schema` from an account that can
 //! only read the table.
@@ -9,20 +9,20 @@ use futures::FutureExt;
 use mysql_async::Error;
 use tokio::time::timeout;
 use weft_actors::ports::SourceError;
-use weft_core::cascade::CascadeKey;
-use weft_core::copy::definition::PrintedTable;
-use weft_core::tables::{NameCase, TableFilter, TableName, may_be_chosen};
+use weft_core::apply::copy::definition::PrintedTable;
+use weft_core::common::tables::{NameCase, TableFilter, TableName, may_be_chosen};
+use weft_core::transport::cascade::CascadeKey;
 
-use super::ask::Ask;
+use super::checked_query::CheckedQuery;
 use super::conn::Conn;
 use super::connect::{SessionRole, connect};
 use super::definition::{Aspect, Definitions, Scope, create_table};
-use super::lane::Lane;
-use super::names::{SCHEMAS, name_case};
+use super::reusable_session::ReusableSession;
 use super::servers::Servers;
+use super::table_name_case::{SCHEMAS, name_case};
 
 /// The timeout is long because MariaDB opens every table to list the foreign keys.
-const ANSWER_MAX: Duration = Duration::from_secs(60);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum number of tables in one query for foreign keys.
 const ASKED_AT_ONCE: usize = 500;
 
@@ -120,8 +120,11 @@ async fn unlogged(conn: &mut Conn, filters: Vec<TableFilter>) -> Result<Vec<Casc
 }
 
 /// See [`weft_actors::ports::SourceMetadata::unlogged_cascades`].
-pub(super) async fn at(lane: &Lane, filters: &[TableFilter]) -> Result<Vec<CascadeKey>, SourceError> {
-    lane.run("reading foreign keys", |conn| unlogged(conn, filters.to_vec()).boxed()).await
+pub(super) async fn at(
+    session: &ReusableSession,
+    filters: &[TableFilter],
+) -> Result<Vec<CascadeKey>, SourceError> {
+    session.run("reading foreign keys", |conn| unlogged(conn, filters.to_vec()).boxed()).await
 }
 
 /// The cascades that a server does not log.
@@ -139,5 +142,5 @@ pub async fn look(servers: &Servers) -> Option<UnloggedCascades> {
         let keys = unlogged(&mut conn, vec![TableFilter::new(["*.*"])]).await.ok()?;
         Some(UnloggedCascades { case, keys })
     };
-    timeout(ANSWER_MAX, looking).await.ok()?
+    timeout(REPLY_TIMEOUT, looking).await.ok()?
 }

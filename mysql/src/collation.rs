@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
-use super::ask::Ask;
+use super::checked_query::CheckedQuery;
 use super::conn::Conn;
 
 /// Collation ids by name.
@@ -22,9 +22,9 @@ pub async fn read(conn: &mut Conn) -> Result<CollationIds, mysql_async::Error> {
 
 /// A cache of collation ids. A name has the same id on all servers of one flavour.
 #[derive(Debug, Default)]
-pub struct KnownCollations(RwLock<Arc<CollationIds>>);
+pub struct CollationCache(RwLock<Arc<CollationIds>>);
 
-impl KnownCollations {
+impl CollationCache {
     /// Returns a map that includes these names, and reloads it if one is missing. Names that the server does
     /// not know are absent.
     ///

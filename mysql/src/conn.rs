@@ -1,15 +1,15 @@
 //! Wraps the driver's connection with facts about the server: its flavour and version, whether it is a Galera
 //! node, and whether a proxy is in between.
 
-pub(crate) mod single;
+pub(crate) mod single_statement;
 
 use std::collections::HashMap;
 use std::ops::{Deref, DerefMut};
 
 use mysql_async::{Error, Opts, ServerError};
-use weft_core::flavour::Flavour;
+use weft_core::common::flavour::Flavour;
 
-use super::ask::Ask;
+use super::checked_query::CheckedQuery;
 use super::dialect::{Dialect, IS_OPEN, TAKES_WRITES, VERSION};
 
 /// The error that a read-only server returns for a write.

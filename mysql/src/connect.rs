@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use mysql_async::{Error, IoError, Opts, OptsBuilder};
 use weft_actors::ports::SourceError;
-use weft_core::stop::{Reason, StopCode};
+use weft_core::common::stop::{Reason, StopCode};
 
-use super::ask::Ask;
+use super::checked_query::CheckedQuery;
 use super::conn::Conn;
 use super::dialect::Dialect;
 pub use super::endpoint::{ApplyAccount, Endpoint, SessionRole};
@@ -36,10 +36,10 @@ pub enum ConnectError {
     Unreachable { address: String, cause: String },
     /// The server responds, but does not accept a session now. The caller should retry.
     #[error(
-        "the server at {address} is not accepting new sessions: {cause}; {relief}; Weft retries \
+        "the server at {address} is not accepting new sessions: {cause}; {advice}; Weft retries \
          automatically"
     )]
-    Busy { address: String, cause: String, relief: &'static str },
+    Busy { address: String, cause: String, advice: &'static str },
     /// The login was denied. An operator must fix this.
     #[error(
         "the server at {address} denied access to user '{user}': {cause}; correct the instance's user or \
@@ -48,9 +48,9 @@ pub enum ConnectError {
     AccessDenied { address: String, user: String, cause: String },
     /// The account or host is blocked, although the password may be correct. An operator must fix this.
     #[error(
-        "the server at {address} has blocked user '{user}': {cause}; {relief}; Weft retries automatically"
+        "the server at {address} has blocked user '{user}': {cause}; {advice}; Weft retries automatically"
     )]
-    ShutOut { address: String, user: String, cause: String, relief: String },
+    ShutOut { address: String, user: String, cause: String, advice: String },
     /// The server responds, but the session cannot be set up as Weft needs it. An operator must fix this.
     #[error(
         "cannot open a session on the server at {address}: {cause}; set up the server as described in \
@@ -172,11 +172,11 @@ fn classify(endpoint: &Endpoint, error: &Error) -> ConnectError {
         Error::Server(server) if ACCESS_DENIED.contains(&server.code) => {
             ConnectError::AccessDenied { address, user: endpoint.user.clone(), cause }
         }
-        Error::Server(server) if let Some(relief) = way_in(server.code, &endpoint.user) => {
-            ConnectError::ShutOut { address, user: endpoint.user.clone(), cause, relief }
+        Error::Server(server) if let Some(advice) = unblock_advice(server.code, &endpoint.user) => {
+            ConnectError::ShutOut { address, user: endpoint.user.clone(), cause, advice }
         }
-        Error::Server(server) if let Some(relief) = relief(server.code) => {
-            ConnectError::Busy { address, cause, relief }
+        Error::Server(server) if let Some(advice) = advice(server.code) => {
+            ConnectError::Busy { address, cause, advice }
         }
         error if is_connection_lost(error) => ConnectError::Unreachable { address, cause },
         _ => ConnectError::Refused { address, cause },
@@ -189,7 +189,7 @@ fn classify(endpoint: &Endpoint, error: &Error) -> ConnectError {
 const ACCESS_DENIED: [u16; 4] = [1044, 1045, 1130, 1698];
 
 /// Returns how to unblock the account, if this error means that it is blocked.
-fn way_in(code: u16, user: &str) -> Option<String> {
+fn unblock_advice(code: u16, user: &str) -> Option<String> {
     let account = account(user);
     Some(match code {
         // The account was locked by an administrator, or by MySQL after wrong passwords.
@@ -207,7 +207,7 @@ fn way_in(code: u16, user: &str) -> Option<String> {
 }
 
 /// Returns advice, if this error means that a working server does not accept a session now.
-fn relief(code: u16) -> Option<&'static str> {
+fn advice(code: u16) -> Option<&'static str> {
     Some(match code {
         // The limit for all accounts together is reached.
         1040 => "raise max_connections on that server, or close sessions that are not needed",
@@ -233,7 +233,7 @@ fn is_gone(code: u16) -> bool {
         3168 => true,
         // A proxy has lost the server or cannot reach it. The last code is ProxySQL's.
         2002 | 2003 | 2006 | 2013 | 9001 => true,
-        _ => relief(code).is_some(),
+        _ => advice(code).is_some(),
     }
 }
 
@@ -304,7 +304,7 @@ mod tests {
             let error = ServerError { code, message: "said so".into(), state: "HY000".into() };
             SourceError::from(classify(&endpoint(3306), &error.into()))
         };
-        for (code, relief) in [
+        for (code, advice) in [
             (1040, "max_connections"),
             (1203, "resource limit"),
             (1226, "resource limit"),
@@ -313,7 +313,7 @@ mod tests {
             (1047, "Galera"),
         ] {
             let SourceError::Unreachable(text) = failed(code) else { panic!("{code} is tried again") };
-            assert!(text.contains("said so") && text.contains(relief) && !text.contains("reach"), "{text}");
+            assert!(text.contains("said so") && text.contains(advice) && !text.contains("reach"), "{text}");
         }
         assert!(matches!(failed(1053), SourceError::Unreachable(_)));
         for code in [1045, 1129, 4151, 3159] {

@@ -6,16 +6,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use futures::FutureExt;
 use weft_actors::ports::{SourceError, TableFacts};
-use weft_core::catalog::UniqueKey;
-use weft_core::tables::TableName;
+use weft_core::common::catalog::UniqueKey;
+use weft_core::common::tables::TableName;
 
-use super::collation::KnownCollations;
+use super::collation::CollationCache;
 use super::conn::Conn;
 use super::definition::Reference;
+use super::definition::binlog_layout::{self, LoggedTable};
 use super::definition::create_table::{DefinitionDigest, forbids_overlaps};
-use super::definition::logged::{self, LoggedTable};
-use super::foreign::{self, ParentFacts};
-use super::lane::Lane;
+use super::foreign_keys::{self, ParentFacts};
+use super::reusable_session::ReusableSession;
 
 /// The definition of one table.
 #[derive(Debug)]
@@ -28,14 +28,14 @@ struct DescribedTable {
 
 /// A cache of one server's table definitions.
 #[derive(Debug, Default)]
-pub(super) struct Described {
-    collations: KnownCollations,
+pub(super) struct DefinitionCache {
+    collations: CollationCache,
     /// Keyed by digest, so that only one of many identical tables is read. A table with foreign keys is not
     /// cached, because its description also depends on its parents.
     alike: Mutex<HashMap<DefinitionDigest, Arc<DescribedTable>>>,
 }
 
-impl Described {
+impl DefinitionCache {
     /// The cache's limit. Frequent DDL would otherwise make it grow for ever.
     const KEPT_MAX: usize = 1_000;
 
@@ -45,7 +45,7 @@ impl Described {
 
     fn keep(&self, definition: DefinitionDigest, read: &Arc<DescribedTable>) {
         let mut alike = self.alike.lock().unwrap_or_else(PoisonError::into_inner);
-        if alike.len() >= Described::KEPT_MAX {
+        if alike.len() >= DefinitionCache::KEPT_MAX {
             alike.clear();
         }
         alike.insert(definition, Arc::clone(read));
@@ -57,24 +57,25 @@ impl Described {
 /// A unique key on an expression is returned without parts, and a warning is logged, because row images do
 /// not contain its values.
 pub(super) async fn describe(
-    lane: &Lane,
-    described: &Arc<Described>,
+    session: &ReusableSession,
+    described: &Arc<DefinitionCache>,
     table: &TableName,
 ) -> Result<Option<TableFacts>, SourceError> {
-    let asked =
-        lane.run("describing a table", |conn| read(conn, described.clone(), table.clone()).boxed()).await?;
+    let asked = session
+        .run("describing a table", |conn| read(conn, described.clone(), table.clone()).boxed())
+        .await?;
     match asked {
-        TableAnswer::Found(read) => Ok(Some(facts(table, &read))),
-        TableAnswer::Missing => Ok(None),
-        TableAnswer::Unsettled => Err(SourceError::Unreachable(format!(
+        DescribeResult::Found(read) => Ok(Some(facts(table, &read))),
+        DescribeResult::Missing => Ok(None),
+        DescribeResult::Unsettled => Err(SourceError::Unreachable(format!(
             "{table} at {} is being altered faster than Weft can read its definition",
-            lane.endpoint().address()
+            session.endpoint().address()
         ))),
     }
 }
 
 /// The result of trying to describe a table.
-enum TableAnswer {
+enum DescribeResult {
     Found(Arc<DescribedTable>),
     Missing,
     /// The table was altered during every attempt.
@@ -85,31 +86,31 @@ enum TableAnswer {
 /// and is read again.
 async fn read(
     conn: &mut Conn,
-    described: Arc<Described>,
+    described: Arc<DefinitionCache>,
     table: TableName,
-) -> Result<TableAnswer, mysql_async::Error> {
+) -> Result<DescribeResult, mysql_async::Error> {
     const LOOKS_MAX: usize = 5;
     let name = (table.schema.as_str(), table.table.as_str());
     let mut definition = DefinitionDigest::read(conn, &table).await?;
     for _ in 0..LOOKS_MAX {
-        let Some(before) = definition else { return Ok(TableAnswer::Missing) };
+        let Some(before) = definition else { return Ok(DescribeResult::Missing) };
         if let Some(read) = described.of(before) {
-            return Ok(TableAnswer::Found(read));
+            return Ok(DescribeResult::Found(read));
         }
-        let read = logged::read(conn, &described.collations, name.0, &[name.1]).await?;
+        let read = binlog_layout::read(conn, &described.collations, name.0, &[name.1]).await?;
         let read = read.into_iter().next().unwrap_or_default();
         let forbids_overlaps = forbids_overlaps(conn, &table, read.key_types()).await?;
-        let references = foreign::read(conn, &table).await?;
+        let references = foreign_keys::read(conn, &table).await?;
         definition = DefinitionDigest::read(conn, &table).await?;
         if definition == Some(before) {
             let read = Arc::new(DescribedTable { table: read, forbids_overlaps, references });
             if read.references.is_empty() {
                 described.keep(before, &read);
             }
-            return Ok(TableAnswer::Found(read));
+            return Ok(DescribeResult::Found(read));
         }
     }
-    Ok(TableAnswer::Unsettled)
+    Ok(DescribeResult::Unsettled)
 }
 
 fn facts(
@@ -132,6 +133,6 @@ fn facts(
         columns: read.columns.clone(),
         primary_key: read.primary_key.clone(),
         unique_keys,
-        foreign_keys: foreign::known(table, &read.types, &place, references),
+        foreign_keys: foreign_keys::known(table, &read.types, &place, references),
     }
 }

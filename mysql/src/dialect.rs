@@ -1,7 +1,7 @@
 //! The SQL that differs between MySQL and MariaDB, or between their versions: statements, variable names and
 //! privileges.
 
-use weft_core::flavour::Flavour;
+use weft_core::common::flavour::Flavour;
 
 use super::endpoint::SessionRole;
 

@@ -4,11 +4,13 @@
 use std::collections::HashMap;
 
 use mysql_async::Error;
-use weft_core::binlog::read_only::ReadOnlyRole;
-use weft_core::scn::LogPosition;
-use weft_core::switchover::record::{InstanceWrites, ReadOnlyMode, ServerRun, SwitchoverRecord, WriteAccess};
+use weft_core::capture::binlog::read_only::ReadOnlyRole;
+use weft_core::cluster::switchover::record::{
+    InstanceWrites, ReadOnlyMode, ServerRun, SwitchoverRecord, WriteAccess,
+};
+use weft_core::common::scn::LogPosition;
 
-use crate::ask::{Ask, Unexpected};
+use crate::checked_query::{CheckedQuery, UnexpectedResult};
 use crate::conn::Conn;
 use crate::identify::binlog_position;
 
@@ -33,7 +35,7 @@ pub(super) async fn record(conn: &mut Conn, instance: &str) -> Result<Option<Swi
         return Ok(None);
     };
     let unreadable =
-        || Error::Other(Box::new(Unexpected::new("a record of another format".to_owned(), &select)));
+        || Error::Other(Box::new(UnexpectedResult::new("a record of another format".to_owned(), &select)));
     SwitchoverRecord::decode(&body).map(Some).ok_or_else(unreadable)
 }
 
@@ -70,7 +72,7 @@ async fn started_s(conn: &mut Conn) -> Result<u64, Error> {
             return Ok(now.wrapping_sub(uptime));
         }
     }
-    Err(Error::Other(Box::new(Unexpected::new("no steady uptime".to_owned(), UPTIME))))
+    Err(Error::Other(Box::new(UnexpectedResult::new("no steady uptime".to_owned(), UPTIME))))
 }
 
 /// Finds out from Weft's tables whether a read-only server is fenced, or is the one that was last captured.

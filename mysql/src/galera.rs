@@ -5,9 +5,9 @@ use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use mysql_async::{Error, ServerError};
-use weft_core::binlog::cluster::ClusterMember;
+use weft_core::capture::binlog::galera::ClusterMember;
 
-use super::ask::Ask;
+use super::checked_query::CheckedQuery;
 use super::conn::Conn;
 
 /// The error that a node returns while it is joining the cluster, or is cut off from the majority.

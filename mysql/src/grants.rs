@@ -2,9 +2,9 @@
 
 use mysql_async::Error;
 use serde::{Deserialize, Serialize};
-use weft_core::tables::TableName;
+use weft_core::common::tables::TableName;
 
-use crate::ask::Ask;
+use crate::checked_query::CheckedQuery;
 use crate::conn::Conn;
 
 /// The two queries whose results [`Grants::parse`] takes.

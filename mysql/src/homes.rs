@@ -12,17 +12,19 @@ use std::time::Duration;
 use futures::FutureExt;
 use mysql_async::{Error, Params, Value};
 use weft_actors::ports::SourceError;
-use weft_core::filter::referee::Ruling;
-use weft_core::home::{MISROUTED_ROWS_MAX, MapChange, MisroutedKind, MisroutedWrite, SharedMap, SiteMap};
-use weft_core::scn::{LogPosition, Scn};
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
+use weft_core::cluster::home::{
+    MISROUTED_ROWS_MAX, MapChange, MisroutedKind, MisroutedWrite, SharedMap, SiteMap,
+};
+use weft_core::common::scn::{LogPosition, Scn};
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
+use weft_core::transport::filter::resolver::Ruling;
 
-use super::ask::{Ask, Unexpected};
+use super::checked_query::{CheckedQuery, UnexpectedResult};
 use super::conn::Conn;
 use super::identify::binlog_position;
 use super::install::create_if_missing;
-use super::lane::Lane;
+use super::reusable_session::ReusableSession;
 use super::schema::homes::TABLES;
 use super::servers::Servers;
 
@@ -55,18 +57,18 @@ struct MapKey {
 #[derive(Debug)]
 pub struct HomeStore {
     key: MapKey,
-    reading: Lane,
-    writing: Lane,
+    reading: ReusableSession,
+    writing: ReusableSession,
     /// Closing may wait long for applications, and must not delay the other changes.
-    closing: Lane,
+    closing: ReusableSession,
 }
 
 impl HomeStore {
     /// Does not connect yet.
     pub fn new(instance: &str, map: &str, servers: &Arc<Servers>) -> HomeStore {
-        let lane = || Lane::new(servers.clone(), TIMEOUT);
+        let session = || ReusableSession::new(servers.clone(), TIMEOUT);
         let key = MapKey { instance: instance.to_owned(), map: map.to_owned() };
-        HomeStore { key, reading: lane(), writing: lane(), closing: lane() }
+        HomeStore { key, reading: session(), writing: session(), closing: session() }
     }
 
     /// Returns `None` if the instance has not stored the map yet.
@@ -95,11 +97,11 @@ impl HomeStore {
         change: &MapChange,
         found: &[MisroutedWrite],
     ) -> Result<Vec<(MisroutedKind, u64)>, SourceError> {
-        let (lane, what) = match change {
+        let (session, what) = match change {
             MapChange::Close(_) => (&self.closing, "closing buckets in weft.home"),
             _ => (&self.writing, "writing weft.home_map"),
         };
-        lane.run(what, |conn| apply(conn, self.key.clone(), change.clone(), found.to_vec()).boxed()).await
+        session.run(what, |conn| apply(conn, self.key.clone(), change.clone(), found.to_vec()).boxed()).await
     }
 
     /// The listed writes, the newest first.
@@ -268,7 +270,10 @@ async fn list(conn: &mut Conn, key: MapKey, limit: usize) -> Result<Vec<Misroute
     let write = |(scn, committed, schema, table, key, bucket, kind): MisroutedRow| {
         let known = MisroutedKind::ALL.into_iter().find(|known| known.as_str() == kind);
         let Some((scn, kind)) = scn.parse::<Scn>().ok().zip(known) else {
-            return Err(Error::Other(Box::new(Unexpected::new(format!("{scn:?} and {kind:?}"), select))));
+            return Err(Error::Other(Box::new(UnexpectedResult::new(
+                format!("{scn:?} and {kind:?}"),
+                select,
+            ))));
         };
         let (committed, table) = (Micros(committed), TableName::new(schema, table));
         Ok(MisroutedWrite { scn, committed, table, key, bucket, kind })

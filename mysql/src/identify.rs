@@ -3,13 +3,13 @@
 
 use mysql_async::{Error, Row};
 use weft_actors::ports::{SourceError, SourceIdentity};
-use weft_core::binlog::primary::Candidate;
-use weft_core::flavour::Flavour;
-use weft_core::gtid::{Gtid, GtidPosition};
-use weft_core::stop::{Reason, StopCode};
+use weft_core::capture::binlog::primary::Candidate;
+use weft_core::common::flavour::Flavour;
+use weft_core::common::gtid::{Gtid, GtidPosition};
+use weft_core::common::stop::{Reason, StopCode};
 
-use super::ask::Ask;
 use super::binlog_store;
+use super::checked_query::CheckedQuery;
 use super::conn::Conn;
 use super::connect::Endpoint;
 use super::dialect::{Dialect, IS_OPEN};

@@ -5,22 +5,22 @@ use std::collections::BTreeSet;
 
 use futures::FutureExt;
 use weft_actors::ports::{CaptureStart, ChannelStart, EpochStart, SourceError};
-use weft_core::binlog::begin::{BinlogPlace, StartAt};
-use weft_core::binlog::resume::log_name;
-use weft_core::stop::StopCode;
-use weft_core::time::Micros;
+use weft_core::capture::binlog::resume::log_name;
+use weft_core::capture::binlog::start_position::{StartAt, StartPosition};
+use weft_core::common::stop::StopCode;
+use weft_core::common::time::Micros;
 
-use super::ask::Ask;
+use super::checked_query::CheckedQuery;
 use super::conn::Conn;
 use super::identify::{consistent_position, no_binlog, parse_gtid};
-use super::lane::Lane;
-use super::schema::{ADDED, Added, CREATE_SCHEMA, TABLES, UNKNOWN_COLUMN, WeftTable};
+use super::reusable_session::ReusableSession;
+use super::schema::{ADDED, AddedColumns, CREATE_SCHEMA, TABLES, UNKNOWN_COLUMN, WeftTable};
 
 /// The SCN epoch of an instance's first server. Epoch 0 is reserved, so that it sorts before every history.
 const FIRST_EPOCH: u32 = 1;
 
 /// A row of `weft.capture`, and whether this call wrote it.
-struct Stored {
+struct StoredCapture {
     epoch: u32,
     server_id: u32,
     file: String,
@@ -35,11 +35,14 @@ struct Stored {
 type Row = (u32, u32, String, u64, String, u64);
 
 /// Returns where capture started. If it has not started yet, returns `None` and writes nothing.
-pub(super) async fn history(lane: &Lane, instance: &str) -> Result<Option<CaptureStart>, SourceError> {
-    let stored = lane
+pub(super) async fn history(
+    session: &ReusableSession,
+    instance: &str,
+) -> Result<Option<CaptureStart>, SourceError> {
+    let stored = session
         .run("reading the start position of capture", |conn| read_history(conn, instance.to_owned()).boxed())
         .await?;
-    stored.map(|stored| capture_start(lane, stored)).transpose()
+    stored.map(|stored| capture_start(session, stored)).transpose()
 }
 
 /// Creates the schema if it is missing. The first call also stores where capture starts: at `at`, or else at
@@ -47,24 +50,24 @@ pub(super) async fn history(lane: &Lane, instance: &str) -> Result<Option<Captur
 ///
 /// Any number of nodes may do this at the same time. One of them writes the row, and all read it.
 pub(super) async fn begin(
-    lane: &Lane,
+    session: &ReusableSession,
     instance: &str,
-    at: Option<BinlogPlace>,
+    at: Option<StartPosition>,
 ) -> Result<CaptureStart, SourceError> {
-    lane.run("creating the schema weft", |conn| create_missing(conn).boxed()).await?;
-    let stored = lane
+    session.run("creating the schema weft", |conn| create_missing(conn).boxed()).await?;
+    let stored = session
         .run("storing the start position of capture", |conn| {
             begin_history(conn, instance.to_owned(), at.clone()).boxed()
         })
         .await?;
     match stored {
-        Some(stored) => capture_start(lane, stored),
-        None => Err(SourceError::Refused(no_binlog(&lane.endpoint().address()))),
+        Some(stored) => capture_start(session, stored),
+        None => Err(SourceError::Refused(no_binlog(&session.endpoint().address()))),
     }
 }
 
-fn capture_start(lane: &Lane, stored: Stored) -> Result<CaptureStart, SourceError> {
-    let address = lane.endpoint().address();
+fn capture_start(session: &ReusableSession, stored: StoredCapture) -> Result<CaptureStart, SourceError> {
+    let address = session.endpoint().address();
     let gtid = parse_gtid(&address, &stored.gtid)?;
     let earlier = stored.earlier.parse().map_err(|error| {
         SourceError::Refused(StopCode::WeftSchema.because(format!(
@@ -83,7 +86,10 @@ fn capture_start(lane: &Lane, stored: Stored) -> Result<CaptureStart, SourceErro
     })
 }
 
-async fn read_history(conn: &mut Conn, instance: String) -> Result<Option<Stored>, mysql_async::Error> {
+async fn read_history(
+    conn: &mut Conn,
+    instance: String,
+) -> Result<Option<StoredCapture>, mysql_async::Error> {
     let there =
         "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'weft' AND TABLE_NAME = 'capture'";
     if conn.query_first::<u8, _>(there).await?.is_none() {
@@ -139,7 +145,7 @@ async fn add_missing(conn: &mut Conn) -> Result<(), mysql_async::Error> {
         match adding.await {
             Err(mysql_async::Error::Server(error)) if error.code == DUPLICATE_COLUMN => {}
             Err(mysql_async::Error::Server(error)) if !added.is_needed && DENIED.contains(&error.code) => {
-                let Added { table, column, .. } = added;
+                let AddedColumns { table, column, .. } = added;
                 tracing::warn!(%error,
                     "cannot add the column {column} to weft.{table}, so Weft continues without it; run \
                      `weft check` for the fix");
@@ -154,11 +160,11 @@ async fn add_missing(conn: &mut Conn) -> Result<(), mysql_async::Error> {
 ///
 /// # Errors
 /// The server does not respond.
-pub async fn lacking(conn: &mut Conn) -> Result<Vec<Added>, mysql_async::Error> {
+pub async fn lacking(conn: &mut Conn) -> Result<Vec<AddedColumns>, mysql_async::Error> {
     let columns =
         "SELECT TABLE_NAME, COLUMN_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = 'weft'";
     let there: Vec<(String, String)> = conn.query(columns).await?;
-    let lacks = |added: &Added| {
+    let lacks = |added: &AddedColumns| {
         let mut of_table = there.iter().filter(|(table, _)| table == added.table).peekable();
         of_table.peek().is_some() && of_table.all(|(_, column)| column != added.column)
     };
@@ -170,8 +176,8 @@ pub async fn lacking(conn: &mut Conn) -> Result<Vec<Added>, mysql_async::Error> 
 async fn begin_history(
     conn: &mut Conn,
     instance: String,
-    at: Option<BinlogPlace>,
-) -> Result<Option<Stored>, mysql_async::Error> {
+    at: Option<StartPosition>,
+) -> Result<Option<StoredCapture>, mysql_async::Error> {
     let place = match at {
         Some(at) => Some((at.file, at.position, at.gtids.to_string())),
         None => consistent_position(conn).await?,
@@ -188,7 +194,11 @@ async fn begin_history(
     read(conn, instance, new).await
 }
 
-async fn read(conn: &mut Conn, instance: String, new: bool) -> Result<Option<Stored>, mysql_async::Error> {
+async fn read(
+    conn: &mut Conn,
+    instance: String,
+    new: bool,
+) -> Result<Option<StoredCapture>, mysql_async::Error> {
     let row: Option<Row> = conn
         .exec_first(
             "SELECT `epoch`, `server_id`, `file`, `position`, `gtid`, `versions_to` FROM `weft`.`capture` \
@@ -200,7 +210,7 @@ async fn read(conn: &mut Conn, instance: String, new: bool) -> Result<Option<Sto
     // the one that was read.
     let select = "SELECT `earlier` FROM `weft`.`capture` WHERE `instance` = ? AND `earlier` IS NOT NULL";
     let earlier = unless_column_lacks(conn.exec_first(select, (&instance,)).await)?.unwrap_or_default();
-    Ok(row.map(|(epoch, server_id, file, position, gtid, versions_to)| Stored {
+    Ok(row.map(|(epoch, server_id, file, position, gtid, versions_to)| StoredCapture {
         epoch,
         server_id,
         file,
@@ -222,7 +232,11 @@ fn unless_column_lacks<T: Default>(result: Result<T, mysql_async::Error>) -> Res
 
 /// See [`weft_actors::ports::SourceWriter::begin_epoch`]. Writes only on the epoch's own server, and never
 /// replaces a later epoch.
-pub(super) async fn begin_epoch(lane: &Lane, instance: &str, start: EpochStart) -> Result<(), SourceError> {
+pub(super) async fn begin_epoch(
+    session: &ReusableSession,
+    instance: &str,
+    start: EpochStart,
+) -> Result<(), SourceError> {
     let EpochStart { epoch, server_id, log_base, at, gtid, versions_to, earlier } = start;
     let (file, gtid) = (log_name(&log_base, at.log_index), gtid.to_string());
     let row = (
@@ -236,7 +250,7 @@ pub(super) async fn begin_epoch(lane: &Lane, instance: &str, start: EpochStart) 
         epoch,
         server_id,
     );
-    let stored = lane
+    let stored = session
         .run("storing the start position of the epoch", |conn| {
             store_epoch(conn, instance.to_owned(), row.clone(), earlier.to_string()).boxed()
         })
@@ -245,7 +259,7 @@ pub(super) async fn begin_epoch(lane: &Lane, instance: &str, start: EpochStart) 
         Some(stored) if (stored.epoch, stored.server_id, &stored.gtid) == (epoch, server_id, &gtid) => Ok(()),
         _ => Err(SourceError::Unreachable(format!(
             "{} is no longer in epoch {epoch} on server {server_id}, so Weft looks for its position again",
-            lane.endpoint().address()
+            session.endpoint().address()
         ))),
     }
 }
@@ -260,7 +274,7 @@ async fn store_epoch(
     instance: String,
     row: EpochRow,
     earlier: String,
-) -> Result<Option<Stored>, mysql_async::Error> {
+) -> Result<Option<StoredCapture>, mysql_async::Error> {
     conn.require_writable().await?;
     let (epoch, server_id, ..) = row;
     let note = "UPDATE `weft`.`capture` SET `earlier` = ? WHERE `instance` = ? AND `epoch` < ? AND @@GLOBAL.server_id = ?";
@@ -276,40 +290,44 @@ async fn store_epoch(
 
 /// Returns where a channel from this instance started, or `None` if it has not started yet.
 pub(super) async fn channel_start(
-    lane: &Lane,
+    session: &ReusableSession,
     instance: &str,
     channel: &str,
 ) -> Result<Option<ChannelStart>, SourceError> {
-    let row = lane
+    let row = session
         .run("reading the channel's start position", |conn| {
             read_channel(conn, instance.to_owned(), channel.to_owned()).boxed()
         })
         .await?;
-    row.map(|row| parse_channel(lane, channel, row)).transpose()
+    row.map(|row| parse_channel(session, channel, row)).transpose()
 }
 
 /// Stores the channel's start position unless one exists, and returns the stored one.
 pub(super) async fn begin_channel(
-    lane: &Lane,
+    session: &ReusableSession,
     instance: &str,
     channel: &str,
     start: ChannelStart,
 ) -> Result<ChannelStart, SourceError> {
     let row = (start.after.to_string(), start.asked.as_ref().map(StartAt::to_string));
-    let stored = lane
+    let stored = session
         .run("storing the channel's start position", |conn| {
             store_channel(conn, instance.to_owned(), channel.to_owned(), row.clone()).boxed()
         })
         .await?;
-    stored.map_or(Ok(start), |row| parse_channel(lane, channel, row))
+    stored.map_or(Ok(start), |row| parse_channel(session, channel, row))
 }
 
 /// `after_scn` and `asked`.
 type ChannelRow = (String, Option<String>);
 
-fn parse_channel(lane: &Lane, channel: &str, row: ChannelRow) -> Result<ChannelStart, SourceError> {
+fn parse_channel(
+    session: &ReusableSession,
+    channel: &str,
+    row: ChannelRow,
+) -> Result<ChannelStart, SourceError> {
     let bad = |column: &str, error: &dyn std::fmt::Display| {
-        let address = lane.endpoint().address();
+        let address = session.endpoint().address();
         SourceError::Refused(StopCode::WeftSchema.because(format!(
             "the column {column} of weft.start at {address} cannot be read for channel {channel}: {error}. \
              Correct its value"

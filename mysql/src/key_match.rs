@@ -1,8 +1,8 @@
 //! Builds SQL conditions that find rows by key values, including prefix keys and other cases in which `=` is
 //! not the right comparison.
 
-use weft_core::catalog::Column;
-use weft_core::key::exact::is_weighed;
+use weft_core::capture::key::exact::is_compared_exactly;
+use weft_core::common::catalog::Column;
 
 /// The maximum number of values in one statement, if each needs its own index range.
 const PROBES_MAX: usize = 100;
@@ -25,7 +25,7 @@ pub enum KeyMatch {
 impl KeyMatch {
     /// For a column of the primary key, to find one particular row.
     pub fn of_row_key(column: &Column) -> KeyMatch {
-        if is_weighed(column) { KeyMatch::Whole } else { KeyMatch::Bytes }
+        if is_compared_exactly(column) { KeyMatch::Whole } else { KeyMatch::Bytes }
     }
 
     /// For a part of a unique key, to find the row that holds a value.

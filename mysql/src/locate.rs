@@ -4,19 +4,19 @@
 use futures::FutureExt;
 use mysql_async::Row;
 use weft_actors::ports::{ServerFiles, SourceError, StreamFrom};
-use weft_core::binlog::begin::{BinlogPlace, FIRST_EVENT, StartAt};
-use weft_core::binlog::locate::{Finder, LocateError, is_not_before, judge};
-use weft_core::binlog::resume::split_log_name;
-use weft_core::flavour::Flavour;
-use weft_core::gtid::GtidPosition;
-use weft_core::scn::LogPosition;
-use weft_core::stop::StopCode;
+use weft_core::capture::binlog::locate::{LocateError, StartFinder, is_not_before, judge};
+use weft_core::capture::binlog::resume::split_log_name;
+use weft_core::capture::binlog::start_position::{FIRST_EVENT, StartAt, StartPosition};
+use weft_core::common::flavour::Flavour;
+use weft_core::common::gtid::GtidPosition;
+use weft_core::common::scn::LogPosition;
+use weft_core::common::stop::StopCode;
 
-use super::ask::Ask;
+use super::checked_query::CheckedQuery;
 use super::conn::Conn;
 use super::connect::Endpoint;
 use super::identify::{gtids, parse_gtid};
-use super::lane::Lane;
+use super::reusable_session::ReusableSession;
 use super::stream::{self, EventForm, ReplicaIds};
 
 /// The server's list of binlog files, and its GTID sets.
@@ -39,12 +39,12 @@ pub(super) struct BinlogFile {
 
 /// See [`weft_actors::ports::SourceReader::locate`].
 pub(super) async fn locate(
-    lane: &Lane,
+    session: &ReusableSession,
     ids: &ReplicaIds,
     wanted: &StartAt,
-) -> Result<BinlogPlace, SourceError> {
-    let binlog = lane.run("listing the binlog files", |conn| read_binlog(conn).boxed()).await?;
-    let endpoint = lane.endpoint();
+) -> Result<StartPosition, SourceError> {
+    let binlog = session.run("listing the binlog files", |conn| read_binlog(conn).boxed()).await?;
+    let endpoint = session.endpoint();
     let search = Search { endpoint: &endpoint, ids, binlog: &binlog };
     match wanted {
         StartAt::File { file, position } => {
@@ -62,8 +62,8 @@ pub(super) async fn locate(
 }
 
 /// See [`weft_actors::ports::SourceReader::files`].
-pub(super) async fn files(lane: &Lane) -> Result<ServerFiles, SourceError> {
-    let binlog = lane.run("listing the binlog files", |conn| read_binlog(conn).boxed()).await?;
+pub(super) async fn files(session: &ReusableSession) -> Result<ServerFiles, SourceError> {
+    let binlog = session.run("listing the binlog files", |conn| read_binlog(conn).boxed()).await?;
     let end = |file: &BinlogFile| {
         Some(LogPosition { log_index: split_log_name(&file.name)?.1, log_pos: file.size })
     };
@@ -139,16 +139,16 @@ impl Search<'_> {
     /// Returns the GTIDs that precede a file, according to its first events.
     async fn before(&self, file: &str) -> Result<GtidPosition, SourceError> {
         let head = StartAt::File { file: file.to_owned(), position: FIRST_EVENT };
-        let place = self.read(Finder::new(&head, file, GtidPosition::default()), file).await?;
+        let place = self.read(StartFinder::new(&head, file, GtidPosition::default()), file).await?;
         Ok(place.gtids)
     }
 
-    async fn scan(&self, wanted: &StartAt, file: &str) -> Result<BinlogPlace, SourceError> {
+    async fn scan(&self, wanted: &StartAt, file: &str) -> Result<StartPosition, SourceError> {
         let purged = parse_gtid(&self.endpoint.address(), &self.binlog.purged)?;
-        self.read(Finder::new(wanted, file, purged), file).await
+        self.read(StartFinder::new(wanted, file, purged), file).await
     }
 
-    async fn read(&self, mut finder: Finder, file: &str) -> Result<BinlogPlace, SourceError> {
+    async fn read(&self, mut finder: StartFinder, file: &str) -> Result<StartPosition, SourceError> {
         let from = StreamFrom::Position { file: file.to_owned(), position: FIRST_EVENT };
         let mut stream =
             stream::open(self.endpoint, self.ids.take(), from, self.binlog.server_id, EventForm::Canonical)

@@ -1,4 +1,4 @@
-//! `weft.migration`: the [approvals](weft_core::hold::approval) of the migrations that were run at an instance.
+//! `weft.migration`: the [approvals](weft_core::apply::hold::approval) of the migrations that were run at an instance.
 //!
 //! They are stored in the instance itself, so they outlast its nodes and reach its replicas. Expiry goes by the server's
 //! clock. The table is created with the first approval.
@@ -10,19 +10,19 @@ use std::time::Duration;
 use futures::FutureExt;
 use mysql_async::{Error, Params, Value};
 use weft_actors::ports::SourceError;
-use weft_core::ddl::objects::signature::shortened;
-use weft_core::ddl::origin::StatementId;
-use weft_core::hold::approval::{Approval, ApprovalState, RENEWED_WITHIN_S};
-use weft_core::instance::DirectionName;
-use weft_core::instance::InstanceId;
-use weft_core::scn::{LogPosition, Scn};
-use weft_core::time::Micros;
+use weft_core::apply::hold::approval::{Approval, ApprovalState, RENEWED_WITHIN_S};
+use weft_core::capture::ddl::objects::signature::shortened;
+use weft_core::capture::ddl::origin::StatementId;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::{LogPosition, Scn};
+use weft_core::common::time::Micros;
 
-use super::ask::Ask;
+use super::checked_query::CheckedQuery;
 use super::conn::Conn;
 use super::identify::binlog_position;
 use super::install::create_if_missing;
-use super::lane::Lane;
+use super::reusable_session::ReusableSession;
 use super::schema::{MIGRATION, SKIPPED_GAP};
 use super::servers::Servers;
 
@@ -39,13 +39,13 @@ type ApprovalRow = (String, String, String, u8, u64, String, String, u8);
 #[derive(Debug)]
 pub struct MigrationStore {
     instance: String,
-    lane: Lane,
+    session: ReusableSession,
 }
 
 impl MigrationStore {
     /// Does not connect yet.
     pub fn new(instance: &str, servers: Arc<Servers>) -> MigrationStore {
-        MigrationStore { instance: instance.to_owned(), lane: Lane::new(servers, TIMEOUT) }
+        MigrationStore { instance: instance.to_owned(), session: ReusableSession::new(servers, TIMEOUT) }
     }
 
     /// Returns the primary's server id and the end of its binlog, or `None` if binary logging is off.
@@ -53,7 +53,7 @@ impl MigrationStore {
     /// # Errors
     /// This and the following methods fail if the server does not respond, or rejects a statement.
     pub async fn position(&self) -> Result<Option<(u32, LogPosition)>, SourceError> {
-        self.lane.run("reading the binlog position", |conn| position(conn).boxed()).await
+        self.session.run("reading the binlog position", |conn| position(conn).boxed()).await
     }
 
     /// Stores a new approval. Storing it again changes nothing.
@@ -121,7 +121,7 @@ impl MigrationStore {
         );
         let [after, through] = [after, through].map(|scn| StatementId { origin, scn }.to_string());
         let values = (after, through, direction.channel.clone(), direction.from.clone());
-        let rows = self.lane.run("reading weft.ddl", |conn| {
+        let rows = self.session.run("reading weft.ddl", |conn| {
             let (select, values) = (select.clone(), values.clone());
             async move { none_without_table(conn.exec::<(String, String), _, _>(select, values).await) }
                 .boxed()
@@ -149,7 +149,7 @@ impl MigrationStore {
             end.to_string(),
             since.0 / 1_000_000,
         );
-        let rows = self.lane.run("reading weft.ddl", |conn| {
+        let rows = self.session.run("reading weft.ddl", |conn| {
             let values = values.clone();
             async move { none_without_table(conn.exec::<u8, _, _>(select, values).await) }.boxed()
         });
@@ -158,7 +158,7 @@ impl MigrationStore {
 
     async fn write(&self, statement: String, values: Vec<Value>) -> Result<(), SourceError> {
         let values = if values.is_empty() { Params::Empty } else { Params::Positional(values) };
-        let written = self.lane.run("writing weft.migration", |conn| {
+        let written = self.session.run("writing weft.migration", |conn| {
             let (statement, values) = (statement.clone(), values.clone());
             async move {
                 conn.require_writable().await?;
@@ -176,7 +176,7 @@ impl MigrationStore {
             "SELECT id, channel, who, may_destroy, started, after_scn, through_scn, IF({IS_RUNNING}, 2, finished) FROM \
              weft.migration WHERE instance = ? AND {condition}"
         );
-        let rows = self.lane.run("reading weft.migration", |conn| {
+        let rows = self.session.run("reading weft.migration", |conn| {
             let (select, values) = (select.clone(), (self.instance.clone(), value.clone()));
             async move { none_without_table(conn.exec::<ApprovalRow, _, _>(select, values).await) }.boxed()
         });

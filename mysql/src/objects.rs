@@ -1,4 +1,4 @@
-//! Reads the definitions of views, triggers, stored routines and events. [`weft_core::ddl::objects`] decides
+//! Reads the definitions of views, triggers, stored routines and events. [`weft_core::capture::ddl::objects`] decides
 //! what to do with them.
 //!
 //! | Module | Purpose |
@@ -10,16 +10,16 @@ pub mod privileges;
 pub mod query;
 
 use mysql_async::{Error, Params, Row, Value};
-use weft_core::ddl::objects::definition::{ObjectLook, ObjectQuestion, PrintedObject};
-use weft_core::ddl::objects::trigger::ReplayedTable;
-use weft_core::ddl::objects::{ObjectKind, StoredObject};
-use weft_core::tables::{NameCase, TableName};
+use weft_core::capture::ddl::objects::definition::{ObjectListing, ObjectRequest, PrintedObject};
+use weft_core::capture::ddl::objects::trigger::ReplayedTable;
+use weft_core::capture::ddl::objects::{ObjectKind, StoredObject};
+use weft_core::common::tables::{NameCase, TableName};
 
-use crate::ask::{Ask, TextRow};
+use crate::checked_query::{CheckedQuery, TextRow};
 use crate::conn::Conn;
 use crate::connect::{Endpoint, SessionRole, cause, connect, is_connection_lost};
 use crate::grants::Grants;
-use crate::names::name_case;
+use crate::table_name_case::name_case;
 use privileges::lacking_to_read;
 use query::ObjectQuery;
 
@@ -38,7 +38,7 @@ pub enum ObjectsError {
 ///
 /// # Errors
 /// A one-line description of the failure.
-pub async fn at(endpoint: &Endpoint, question: &ObjectQuestion) -> Result<ObjectLook, String> {
+pub async fn at(endpoint: &Endpoint, question: &ObjectRequest) -> Result<ObjectListing, String> {
     let mut conn = connect(endpoint, SessionRole::Control).await.map_err(|error| error.to_string())?;
     let look = read(&mut conn, question).await.map_err(|error| error.to_string())?;
     // The result is complete, so an error in disconnecting does not matter.
@@ -48,12 +48,12 @@ pub async fn at(endpoint: &Endpoint, question: &ObjectQuestion) -> Result<Object
 
 /// Requires a session with the role [`SessionRole::Control`], because `sql_mode` changes how a view is
 /// printed.
-pub(crate) async fn read(conn: &mut Conn, question: &ObjectQuestion) -> Result<ObjectLook, ObjectsError> {
+pub(crate) async fn read(conn: &mut Conn, question: &ObjectRequest) -> Result<ObjectListing, ObjectsError> {
     let (dialect, grants) = (conn.dialect(), Grants::read(conn).await?);
     if let Some(fix) = lacking_to_read(dialect, &grants, &question.objects).statements(&grants) {
         return Err(ObjectsError::Hidden(fix));
     }
-    let mut look = ObjectLook {
+    let mut look = ObjectListing {
         flavour: dialect.flavour(),
         ignores_case: name_case(conn).await? == NameCase::Ignored,
         schema_collation: None,

@@ -3,10 +3,10 @@
 //! The conflict log, the DDL log and the results of comparisons stay: they are history, and no position is taken from them.
 
 use mysql_async::Error;
-use weft_core::hold::line::LineId;
-use weft_core::instance::DirectionName;
+use weft_core::apply::hold::queue::QueueId;
+use weft_core::common::instance::DirectionName;
 
-use super::ask::Ask;
+use super::checked_query::CheckedQuery;
 use super::conn::Conn;
 
 /// ER_BAD_DB_ERROR and ER_NO_SUCH_TABLE. Some of the tables are created only when they are first needed.
@@ -25,7 +25,7 @@ pub async fn clear_target(conn: &mut Conn, direction: &DirectionName) -> Result<
     // Each held-table queue has marks under a name of its own.
     let mut rows = vec![("mark", channel.clone()), ("line", channel.clone()), ("copy", channel.clone())];
     for id in lines {
-        rows.push(("mark", LineId(id).to_string()));
+        rows.push(("mark", QueueId(id).to_string()));
     }
     for (table, name) in rows {
         let delete = format!("DELETE FROM weft.{table} WHERE channel = ? AND source = ?");

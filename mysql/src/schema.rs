@@ -5,14 +5,14 @@
 
 pub mod homes;
 
-use weft_core::tables::TableName;
+use weft_core::common::tables::TableName;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::dialect::Dialect;
 
 /// Columns that were added to a table after the first release. Their definitions match those in `create`.
 #[derive(Debug, Clone, Copy)]
-pub struct Added {
+pub struct AddedColumns {
     pub table: &'static str,
     /// The column whose presence shows that the table has been upgraded.
     pub column: &'static str,
@@ -27,10 +27,10 @@ pub(crate) const UNKNOWN_COLUMN: u16 = 1054;
 
 /// The added columns, in release order. All have a default, so that nodes of the previous release can keep
 /// writing.
-pub const ADDED: [Added; 6] =
+pub const ADDED: [AddedColumns; 6] =
     [CONFLICT_ADDED, CAPTURE_ADDED, START_ADDED, KIND_ADDED, MERGED_ADDED, EARLIER_ADDED];
 
-const CAPTURE_ADDED: Added = Added {
+const CAPTURE_ADDED: AddedColumns = AddedColumns {
     table: "capture",
     column: "versions_to",
     is_needed: true,
@@ -39,7 +39,7 @@ ALTER TABLE `weft`.`capture`
   ADD COLUMN `versions_to` BIGINT UNSIGNED NOT NULL DEFAULT 0 COMMENT 'newest row version of earlier epochs, in microseconds since 1970 UTC'",
 };
 
-const START_ADDED: Added = Added {
+const START_ADDED: AddedColumns = AddedColumns {
     table: "start",
     column: "instance",
     is_needed: true,
@@ -49,7 +49,7 @@ ALTER TABLE `weft`.`start`
   ADD COLUMN `asked` TEXT NULL COMMENT 'value of the start key when the channel started; NULL for now'",
 };
 
-const CONFLICT_ADDED: Added = Added {
+const CONFLICT_ADDED: AddedColumns = AddedColumns {
     table: "conflict",
     column: "ruling",
     is_needed: true,
@@ -68,7 +68,7 @@ ALTER TABLE `weft`.`conflict`
   ADD KEY `key_hash` (`key_hash`, `id`)",
 };
 
-const KIND_ADDED: Added = Added {
+const KIND_ADDED: AddedColumns = AddedColumns {
     table: "conflict",
     column: "kind",
     is_needed: false,
@@ -77,7 +77,7 @@ ALTER TABLE `weft`.`conflict`
   ADD COLUMN `kind` VARCHAR(16) NULL COMMENT 'the value inserts means that both sites inserted a row with this key'",
 };
 
-const MERGED_ADDED: Added = Added {
+const MERGED_ADDED: AddedColumns = AddedColumns {
     table: "conflict",
     column: "merged",
     is_needed: false,
@@ -87,7 +87,7 @@ ALTER TABLE `weft`.`conflict`
   ADD COLUMN `merged` LONGTEXT NULL COMMENT 'for a merged row, the values taken from each site and those that were lost, as JSON'",
 };
 
-const EARLIER_ADDED: Added = Added {
+const EARLIER_ADDED: AddedColumns = AddedColumns {
     table: "capture",
     column: "earlier",
     is_needed: false,
@@ -117,7 +117,7 @@ pub const TABLES: [WeftTable; 5] = [
     WeftTable { name: "conflict", create: CONFLICT },
 ];
 
-/// One row per shard of each channel into this instance: see `weft_core::mark`.
+/// One row per shard of each channel into this instance: see `weft_core::capture::mark`.
 const MARK: &str = "\
 CREATE TABLE IF NOT EXISTS `weft`.`mark` (
   `channel` VARCHAR(64) NOT NULL,
@@ -311,7 +311,7 @@ CREATE TABLE IF NOT EXISTS `weft`.`unverified` (
 ) ENGINE = InnoDB ROW_FORMAT = DYNAMIC DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
 };
 
-/// The credits of merged rows: see `weft_core::sink::merge`. Created once the instance uses the merge rule.
+/// The credits of merged rows: see `weft_core::apply::applier::merge`. Created once the instance uses the merge rule.
 pub const CREDIT: WeftTable = WeftTable {
     name: "credit",
     create: "\
@@ -324,7 +324,7 @@ CREATE TABLE IF NOT EXISTS `weft`.`credit` (
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
 };
 
-/// Rows that arrived without their parents: see `weft_core::cascade`. Created once a two-way channel has a foreign key.
+/// Rows that arrived without their parents: see `weft_core::transport::cascade`. Created once a two-way channel has a foreign key.
 pub const ORPHAN: WeftTable = WeftTable {
     name: "orphan",
     create: "\
@@ -344,7 +344,7 @@ CREATE TABLE IF NOT EXISTS `weft`.`orphan` (
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
 };
 
-/// Works around a MariaDB bug with FULLTEXT indexes and savepoints: see `crate::apply::ahead`. The table is
+/// Works around a MariaDB bug with FULLTEXT indexes and savepoints: see `crate::apply::deferred`. The table is
 /// always empty, and is created on MariaDB targets.
 pub const FULLTEXT_GUARD: WeftTable = WeftTable {
     name: "fulltext_guard",

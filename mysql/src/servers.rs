@@ -8,10 +8,12 @@ use std::time::Duration;
 
 use futures::future::{join_all, select_ok};
 use weft_actors::ports::{SourceError, SourceIdentity};
-use weft_core::binlog::cluster::{ClusterMember, keep_one_writable};
-use weft_core::binlog::primary::{Candidate, Choice, LastCaptured, Promotion, choose, promotion_over};
-use weft_core::binlog::read_only::{ReadOnlyRole, count_fence, last_primary};
-use weft_core::binlog::successor::{CapturedHistory, succeed};
+use weft_core::capture::binlog::galera::{ClusterMember, keep_one_writable};
+use weft_core::capture::binlog::primary::{
+    Candidate, LastCaptured, PrimaryChoice, Promotion, choose, promotion_over,
+};
+use weft_core::capture::binlog::read_only::{ReadOnlyRole, count_fence, last_primary};
+use weft_core::capture::binlog::successor::{CapturedHistory, check_successor};
 
 use super::conn::Conn;
 use super::connect::{ApplyAccount, Endpoint, SessionRole, connect};
@@ -21,7 +23,7 @@ use super::identify;
 use super::source_error::failed;
 
 /// The timeout for identifying a server, including the connection.
-const ANSWER_MAX: Duration = Duration::from_secs(8);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(8);
 /// The timeout for checking only whether the primary is reachable. It is shorter than the caller's, so that
 /// one dead host does not hide the live ones.
 const REACH_MAX: Duration = Duration::from_millis(1500);
@@ -142,14 +144,14 @@ impl Servers {
         usage: PrimaryUse,
         last: Option<&LastCaptured>,
     ) -> Result<SourceIdentity, SourceError> {
-        let (index, identity) = self.look(usage, last, ANSWER_MAX).await?;
+        let (index, identity) = self.look(usage, last, REPLY_TIMEOUT).await?;
         *self.now() = CurrentPrimary { index, server_id: identity.server.server_id };
         Ok(identity)
     }
 
     /// Whether another server than `last` is the primary now, or changes were lost.
     pub(super) async fn has_moved(&self, last: &LastCaptured) -> bool {
-        match self.look(PrimaryUse::Read, Some(last), ANSWER_MAX).await {
+        match self.look(PrimaryUse::Read, Some(last), REPLY_TIMEOUT).await {
             Ok((_, identity)) => identity.server.server_id != last.server_id,
             Err(SourceError::Unreachable(_)) => false,
             Err(SourceError::Purged(_) | SourceError::Refused(_)) => true,
@@ -202,7 +204,7 @@ impl Servers {
         let finding = self.endpoints.iter().enumerate().map(|(index, endpoint)| {
             Box::pin(async move {
                 let is_it = self
-                    .ask(endpoint, ANSWER_MAX)
+                    .ask(endpoint, REPLY_TIMEOUT)
                     .await
                     .is_ok_and(|found| found.identity.server.server_id == server_id);
                 is_it.then_some(index).ok_or(())
@@ -245,7 +247,7 @@ impl Servers {
             .enumerate()
             .filter_map(|(index, one)| Some((index, one.ok()?.identity.server)));
         let (places, others): (Vec<usize>, Vec<Candidate>) = answered.unzip();
-        let stay = succeed(captured, &new.identity.server, &others)?;
+        let stay = check_successor(captured, &new.identity.server, &others)?;
         Ok(stay.into_iter().map(|index| places[index]).collect())
     }
 
@@ -277,13 +279,13 @@ impl Servers {
         keep_one_writable(&mut candidates, &members, last, in_use);
         count_fence(&mut candidates, &roles);
         let choice = match choose(last, &candidates) {
-            nobody @ Choice::Nobody(_) if usage == PrimaryUse::Read && last.is_none() => {
-                last_primary(&candidates, &roles, self.endpoints.len()).map_or(nobody, Choice::Server)
+            nobody @ PrimaryChoice::Nobody(_) if usage == PrimaryUse::Read && last.is_none() => {
+                last_primary(&candidates, &roles, self.endpoints.len()).map_or(nobody, PrimaryChoice::Server)
             }
             choice => choice,
         };
         match choice {
-            Choice::Server(chosen) => {
+            PrimaryChoice::Server(chosen) => {
                 if let (Some(member), Some(last)) = (&members[chosen], last)
                     && let Some(reason) = member.refusal(&candidates[chosen], last)
                 {
@@ -292,7 +294,7 @@ impl Servers {
                 let (index, identity) = answers.swap_remove(chosen);
                 Ok((index, SourceIdentity { server: candidates.swap_remove(chosen), ..identity }))
             }
-            Choice::Nobody(reason) => {
+            PrimaryChoice::Nobody(reason) => {
                 let failed = failures.iter().map(|error| format!("; {error}"));
                 Err(SourceError::Unreachable(format!(
                     "{}: {reason}{}",
@@ -300,7 +302,7 @@ impl Servers {
                     failed.collect::<String>()
                 )))
             }
-            Choice::Stop(reason) => Err(SourceError::Refused(reason.context(&self.instance))),
+            PrimaryChoice::Stop(reason) => Err(SourceError::Refused(reason.context(&self.instance))),
         }
     }
 

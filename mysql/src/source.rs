@@ -9,30 +9,32 @@ use weft_actors::archive::history;
 use weft_actors::node::progress::ProgressReporter;
 use weft_actors::ports::archive::Archive;
 use weft_actors::ports::{
-    ArchivedStretch, CaptureStart, ChannelStart, EpochStart, EventStream, ServerFiles, SourceError,
+    ArchivedChangeRange, CaptureStart, ChannelStart, EpochStart, EventStream, ServerFiles, SourceError,
     SourceIdentity, SourceMetadata, SourceReader, SourceWriter, StreamFrom, TableFacts,
 };
-use weft_core::binlog::begin::{BinlogPlace, StartAt};
-use weft_core::binlog::primary::LastCaptured;
-use weft_core::binlog::programs::{ProgramEntry, StoredProgram};
-use weft_core::cascade::CascadeKey;
-use weft_core::mark::Mark;
-use weft_core::stamp::ClockQuestion;
-use weft_core::stop::StopCode;
-use weft_core::tables::{NameCase, TableFilter, TableName};
-use weft_core::time::Micros;
-use weft_core::unverified::Doubt;
+use weft_core::capture::binlog::primary::LastCaptured;
+use weft_core::capture::binlog::programs::{ProgramEntry, StoredProgram};
+use weft_core::capture::binlog::start_position::{StartAt, StartPosition};
+use weft_core::capture::mark::Mark;
+use weft_core::capture::stamp::ClockRequest;
+use weft_core::common::stop::StopCode;
+use weft_core::common::tables::{NameCase, TableFilter, TableName};
+use weft_core::common::time::Micros;
+use weft_core::common::unverified::Doubt;
+use weft_core::transport::cascade::CascadeKey;
 
-use super::ask::Ask;
 use super::binlog_filter::unlogged_tables;
 use super::cascades;
+use super::checked_query::CheckedQuery;
 use super::connect::Endpoint;
-use super::describe::Described;
+use super::describe::DefinitionCache;
 use super::dialect::IS_OPEN;
-use super::lane::Lane;
+use super::reusable_session::ReusableSession;
 use super::servers::Servers;
 use super::stream::{self, EventForm, ReplicaIds};
-use super::{binlog_store, describe, heartbeat, install, locate, names, programs, unverified};
+use super::{
+    binlog_store, describe, heartbeat, install, locate, stored_programs, table_name_case, unverified,
+};
 
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(30);
 /// This is short, because a late heartbeat is of no use for measuring lag.
@@ -47,11 +49,11 @@ pub struct ServerSource {
     instance: String,
     node: String,
     servers: Arc<Servers>,
-    control: Lane,
+    control: ReusableSession,
     /// Heartbeats have their own connection, so that a slow query does not delay them.
-    heartbeat: Lane,
+    heartbeat: ReusableSession,
     replicas: ReplicaIds,
-    described: Arc<Described>,
+    described: Arc<DefinitionCache>,
     archive: Option<Arc<dyn Archive>>,
     reporter: Option<ProgressReporter>,
 }
@@ -68,8 +70,8 @@ impl ServerSource {
         ServerSource {
             instance: instance.to_owned(),
             node: node.to_owned(),
-            control: Lane::new(servers.clone(), CONTROL_TIMEOUT),
-            heartbeat: Lane::new(servers.clone(), HEARTBEAT_TIMEOUT),
+            control: ReusableSession::new(servers.clone(), CONTROL_TIMEOUT),
+            heartbeat: ReusableSession::new(servers.clone(), HEARTBEAT_TIMEOUT),
             servers,
             replicas: ReplicaIds::new(node, instance),
             described: Arc::default(),
@@ -146,7 +148,7 @@ impl SourceReader for ServerSource {
         .boxed()
     }
 
-    fn archived(&self, from: &StreamFrom, server_id: u32) -> Option<ArchivedStretch> {
+    fn archived(&self, from: &StreamFrom, server_id: u32) -> Option<ArchivedChangeRange> {
         let stretch = history::open(self.archive.as_ref()?, from, server_id)?;
         tracing::info!(
             instance = self.instance,
@@ -156,7 +158,7 @@ impl SourceReader for ServerSource {
         Some(stretch)
     }
 
-    fn locate<'a>(&'a self, start: &'a StartAt) -> BoxFuture<'a, Result<BinlogPlace, SourceError>> {
+    fn locate<'a>(&'a self, start: &'a StartAt) -> BoxFuture<'a, Result<StartPosition, SourceError>> {
         locate::locate(&self.control, &self.replicas, start).boxed()
     }
 
@@ -177,7 +179,7 @@ impl SourceMetadata for ServerSource {
         &'a self,
         entry: &'a ProgramEntry,
     ) -> BoxFuture<'a, Result<Vec<StoredProgram>, SourceError>> {
-        programs::at(&self.control, entry).boxed()
+        stored_programs::at(&self.control, entry).boxed()
     }
 
     fn unlogged_cascades<'a>(
@@ -188,7 +190,9 @@ impl SourceMetadata for ServerSource {
     }
 
     fn name_case(&self) -> BoxFuture<'_, Result<NameCase, SourceError>> {
-        self.control.run("reading lower_case_table_names", |conn| names::name_case(conn).boxed()).boxed()
+        self.control
+            .run("reading lower_case_table_names", |conn| table_name_case::name_case(conn).boxed())
+            .boxed()
     }
 
     fn unlogged_tables(&self) -> BoxFuture<'_, Result<Vec<TableName>, SourceError>> {
@@ -201,7 +205,7 @@ impl SourceWriter for ServerSource {
         install::history(&self.control, &self.instance).boxed()
     }
 
-    fn begin(&self, at: Option<BinlogPlace>) -> BoxFuture<'_, Result<CaptureStart, SourceError>> {
+    fn begin(&self, at: Option<StartPosition>) -> BoxFuture<'_, Result<CaptureStart, SourceError>> {
         install::begin(&self.control, &self.instance, at).boxed()
     }
 
@@ -233,7 +237,7 @@ impl SourceWriter for ServerSource {
             .boxed()
     }
 
-    fn clock(&self, question: ClockQuestion) -> BoxFuture<'_, Result<Micros, SourceError>> {
+    fn clock(&self, question: ClockRequest) -> BoxFuture<'_, Result<Micros, SourceError>> {
         heartbeat::clock(&self.control, &self.node, question).boxed()
     }
 

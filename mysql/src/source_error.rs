@@ -2,7 +2,7 @@
 
 use mysql_async::Error;
 use weft_actors::ports::SourceError;
-use weft_core::stop::{Reason, StopCode};
+use weft_core::common::stop::{Reason, StopCode};
 
 use super::connect::{Endpoint, cause, is_connection_lost};
 use super::dialect::Dialect;

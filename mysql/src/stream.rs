@@ -3,22 +3,22 @@
 
 mod begin;
 mod failure;
-mod replica;
+mod replica_id;
 
 use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_actors::ports::{EventStream, SourceError, StreamFrom};
-use weft_core::binlog::event::{EventHeader, EventType};
-use weft_core::binlog::events::Events;
-use weft_core::binlog::format::{Checksum, Checksums};
-use weft_core::flavour::Flavour;
+use weft_core::capture::binlog::event::{EventHeader, EventType};
+use weft_core::capture::binlog::event_batch::Events;
+use weft_core::capture::binlog::format::{Checksum, Checksums};
+use weft_core::common::flavour::Flavour;
 
 use super::connect::{Endpoint, connect_dump};
 use super::wire::WireSession;
 use failure::{broken, is_same_id, unframed};
-pub(super) use replica::{ReplicaId, ReplicaIds};
+pub(super) use replica_id::{ReplicaId, ReplicaIds};
 
 /// After this much silence, the server or the network is considered dead.
 const SILENCE_MAX: Duration = Duration::from_secs(10);

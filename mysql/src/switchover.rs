@@ -1,4 +1,4 @@
-//! Carries out the [orders of a switchover](weft_core::switchover::order) at an instance's primary.
+//! Carries out the [orders of a switchover](weft_core::cluster::switchover::order) at an instance's primary.
 //!
 //! Two user-level locks are involved. [`ORDER_LOCK`] keeps orders apart, also those of a node that was replaced.
 //! `weft.fence` is held for as long as the server is read-only because of its fence and for no other reason. It is what
@@ -14,23 +14,23 @@ use std::time::Duration;
 use futures::FutureExt;
 use mysql_async::{Error, ServerError};
 use tokio::time::{Instant, sleep_until};
-use weft_actors::board::Board;
 use weft_actors::ports::SourceError;
-use weft_core::switchover::order::{ServerAction, SwitchoverOrder, SwitchoverRefusal, decide};
-use weft_core::switchover::record::{InstanceWrites, WriteAccess};
-use weft_core::tables::{NameCase, TableName};
+use weft_actors::shared_cell::SharedCell;
+use weft_core::cluster::switchover::order::{ServerAction, SwitchoverOrder, SwitchoverRefusal, decide};
+use weft_core::cluster::switchover::record::{InstanceWrites, WriteAccess};
+use weft_core::common::tables::{NameCase, TableName};
 
-use super::ask::Ask;
+use super::checked_query::CheckedQuery;
 use super::conn::Conn;
 use super::connect::{SessionRole, connect};
 use super::fence;
 use super::grants::Grants;
 use super::install::create_if_missing;
-use super::lane::Lane;
-use super::names::name_case;
+use super::reusable_session::ReusableSession;
 use super::schema::SWITCHOVER;
 use super::servers::Servers;
 use super::source_error::failed;
+use super::table_name_case::name_case;
 pub use survey::missing_grants;
 
 /// Shorter than the timeout of the requesting node.
@@ -67,9 +67,9 @@ pub struct ServerSurvey {
 pub struct SwitchoverStore {
     instance: String,
     servers: Arc<Servers>,
-    lane: Lane,
+    session: ReusableSession,
     /// When InnoDB's list of transactions was read last.
-    listed_at: Board<Option<Instant>>,
+    listed_at: SharedCell<Option<Instant>>,
 }
 
 impl SwitchoverStore {
@@ -77,8 +77,8 @@ impl SwitchoverStore {
     pub fn new(instance: &str, servers: Arc<Servers>) -> SwitchoverStore {
         SwitchoverStore {
             instance: instance.to_owned(),
-            lane: Lane::new(servers.clone(), TIMEOUT),
-            listed_at: Board::default(),
+            session: ReusableSession::new(servers.clone(), TIMEOUT),
+            listed_at: SharedCell::default(),
             servers,
         }
     }
@@ -94,7 +94,7 @@ impl SwitchoverStore {
                 self.instance
             )));
         }
-        let carried_out = self.lane.run("checking or changing the fence of a switchover", |conn| {
+        let carried_out = self.session.run("checking or changing the fence of a switchover", |conn| {
             carry_out(conn, self.instance.clone(), order.clone()).boxed()
         });
         carried_out.await
@@ -102,7 +102,7 @@ impl SwitchoverStore {
 
     /// Ends the session, and with it Weft's permission to write to the fenced server.
     pub async fn disconnect(&self) {
-        self.lane.close().await;
+        self.session.close().await;
     }
 
     /// Waits until the transactions have ended that have changed rows by now. Describes those that are left after
@@ -121,7 +121,7 @@ impl SwitchoverStore {
             sleep_until(listed_at + TRANSACTIONS_EVERY).await;
         }
         let listed =
-            self.lane.run("listing the open transactions", |conn| survey::unfinished(conn).boxed()).await;
+            self.session.run("listing the open transactions", |conn| survey::unfinished(conn).boxed()).await;
         self.listed_at.set(Some(Instant::now()));
         listed
     }

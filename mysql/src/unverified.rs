@@ -8,14 +8,14 @@ use std::time::Duration;
 use futures::FutureExt;
 use mysql_async::{Error, Params, Value};
 use weft_actors::ports::SourceError;
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
-use weft_core::unverified::{Doubt, DoubtCause, StoredDoubt};
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
+use weft_core::common::unverified::{Doubt, DoubtCause, StoredDoubt};
 
-use super::ask::Ask;
+use super::checked_query::CheckedQuery;
 use super::conn::Conn;
 use super::install::create_if_missing;
-use super::lane::Lane;
+use super::reusable_session::ReusableSession;
 use super::schema::UNVERIFIED;
 use super::servers::Servers;
 
@@ -117,24 +117,24 @@ async fn read(conn: &mut Conn, instance: String) -> Result<Vec<StoredDoubt>, Err
 #[derive(Debug)]
 pub struct DoubtStore {
     instance: String,
-    lane: Lane,
+    session: ReusableSession,
 }
 
 impl DoubtStore {
     /// Does not connect yet.
     pub fn new(instance: &str, servers: Arc<Servers>) -> DoubtStore {
-        DoubtStore { instance: instance.to_owned(), lane: Lane::new(servers, TIMEOUT) }
+        DoubtStore { instance: instance.to_owned(), session: ReusableSession::new(servers, TIMEOUT) }
     }
 
     /// # Errors
     /// This and the following methods fail if the server does not respond, or rejects a statement.
     pub async fn read(&self) -> Result<Vec<StoredDoubt>, SourceError> {
-        self.lane.run("reading weft.unverified", |conn| read(conn, self.instance.clone()).boxed()).await
+        self.session.run("reading weft.unverified", |conn| read(conn, self.instance.clone()).boxed()).await
     }
 
     /// Inserts the marks, or renews those that exist. A `since` of zero means now.
     pub async fn store(&self, doubts: &[StoredDoubt]) -> Result<(), SourceError> {
-        let stored = self.lane.run("writing weft.unverified", |conn| {
+        let stored = self.session.run("writing weft.unverified", |conn| {
             let (instance, doubts) = (self.instance.clone(), doubts.to_vec());
             async move { store(conn, &instance, &doubts).await }.boxed()
         });
@@ -158,7 +158,7 @@ impl DoubtStore {
     async fn delete(&self, doubt: &StoredDoubt, only_if: &str, more: [Value; 2]) -> Result<(), SourceError> {
         let delete = format!("DELETE FROM weft.unverified WHERE {OF_TABLE} AND {only_if}");
         let values = [key(&self.instance, doubt), more.to_vec()].concat();
-        let deleted = self.lane.run("clearing a row of weft.unverified", |conn| {
+        let deleted = self.session.run("clearing a row of weft.unverified", |conn| {
             let (delete, values) = (delete.clone(), Params::Positional(values.clone()));
             async move {
                 conn.require_writable().await?;

@@ -31,7 +31,7 @@ use std::fmt;
 use std::time::Duration;
 
 pub use weft_actors::ports::sink::Publisher;
-pub use weft_core::feed::outbox::QueueMessage as Message;
+pub use weft_core::outputs::feed::outbox::QueueMessage as Message;
 
 pub use error::SinkError;
 pub use http::{http_client, webhook_client};

@@ -17,7 +17,7 @@ use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Cmd, ErrorKind, FromRedisValue, RedisConnectionInfo, RedisError};
 
 use crate::error::{Broker, SinkError};
-use crate::socket::{self, Hangup};
+use crate::socket::{self, ShutdownOnDrop};
 use crate::url::SinkUrl;
 use crate::{Message, Publisher, SinkOptions, timeout_for};
 
@@ -68,7 +68,7 @@ return {'done', ''}";
 pub(crate) struct RedisPublisher {
     broker: Broker,
     connection: MultiplexedConnection,
-    _hangup: Hangup,
+    _hangup: ShutdownOnDrop,
     timeout: Duration,
     hash: String,
     feed: String,

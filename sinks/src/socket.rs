@@ -23,9 +23,9 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
 
 /// Shuts a connection down when dropped. A driver that waits for a hung broker would otherwise keep the
 /// connection and its thread or task, and could keep sending an old batch alongside the next connection.
-pub(crate) struct Hangup(std::net::TcpStream);
+pub(crate) struct ShutdownOnDrop(std::net::TcpStream);
 
-impl Drop for Hangup {
+impl Drop for ShutdownOnDrop {
     fn drop(&mut self) {
         // An error means that it has ended already.
         let _ = self.0.shutdown(Shutdown::Both);
@@ -37,14 +37,14 @@ pub(crate) async fn open(
     url: &SinkUrl,
     ca: Option<&[u8]>,
     broker: &Broker,
-) -> Result<(Box<dyn Socket>, Hangup), SinkError> {
+) -> Result<(Box<dyn Socket>, ShutdownOnDrop), SinkError> {
     let tls = url.tls.then(|| private_cas(ca, broker)).transpose()?.map(tls_config);
     let (host, port) = &url.hosts[0];
     let host = host.trim_matches(['[', ']']);
     let opening = async {
         let plain = TcpStream::connect((host, *port)).await?.into_std()?;
         plain.set_nodelay(true)?;
-        let hangup = Hangup(plain.try_clone()?);
+        let hangup = ShutdownOnDrop(plain.try_clone()?);
         let plain = TcpStream::from_std(plain)?;
         let Some(tls) = tls else { return Ok((Box::new(plain) as Box<dyn Socket>, hangup)) };
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;

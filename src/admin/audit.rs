@@ -10,11 +10,11 @@ use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
 use serde::{Deserialize, Serialize};
 use weft_actors::task;
-use weft_core::site::audit::{AuditEffect, RECORDS_MAX, Record};
+use weft_core::cluster::site::audit::{AuditEffect, RECORDS_MAX, Record};
 
 use super::access::Caller;
 use super::problem::Refusal;
-use super::{AdminState, Applied, CommandError, fresh, input};
+use super::{AdminState, Applied, CommandError, input, uncached_json};
 
 /// An entry of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
@@ -180,5 +180,5 @@ pub(super) async fn list(
 ) -> Result<HttpResponse, Refusal> {
     let query: AuditQuery = input::query(&request)?;
     let records = state.audit(query.limit.min(RECORDS_MAX));
-    Ok(fresh(StatusCode::OK, records.iter().map(AuditEntry::from).collect::<Vec<_>>()))
+    Ok(uncached_json(StatusCode::OK, records.iter().map(AuditEntry::from).collect::<Vec<_>>()))
 }

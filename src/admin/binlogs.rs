@@ -9,11 +9,11 @@ use futures::stream;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use weft_actors::status::archive::ArchiveStatus;
-use weft_core::time::{Micros, Utc};
+use weft_core::common::time::{Micros, Utc};
 
 use super::access::Caller;
 use super::problem::Refusal;
-use super::{AdminState, CommandError, fresh, input};
+use super::{AdminState, CommandError, input, uncached_json};
 
 /// The chunks of a download. An error means that it ended early.
 pub type BinlogBytes = mpsc::Receiver<Result<Bytes, String>>;
@@ -67,14 +67,14 @@ pub(super) async fn replicas(
         );
         return Err(CommandError::NotFound(detail).into());
     }
-    Ok(fresh(StatusCode::OK, archives))
+    Ok(uncached_json(StatusCode::OK, archives))
 }
 
 pub(super) async fn files(
     name: web::Path<String>,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
-    Ok(fresh(StatusCode::OK, state.binlogs().files(&name)?))
+    Ok(uncached_json(StatusCode::OK, state.binlogs().files(&name)?))
 }
 
 pub(super) async fn read(

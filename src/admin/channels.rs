@@ -14,7 +14,7 @@ use super::access::Caller;
 use super::audit::{Change, carry_out, checked};
 use super::problem::Refusal;
 use super::state::{ApplyQuery, TOML, reconfigure};
-use super::{AdminState, ChannelCommand, ChannelVerb, CommandBody, CommandError, fresh, input};
+use super::{AdminState, ChannelCommand, ChannelVerb, CommandBody, CommandError, input, uncached_json};
 use crate::config::edit::{self, EditError};
 
 /// The keys of a channel's table in the configuration. A webhook's address is shown as `…`. Send `…` back to leave the
@@ -55,7 +55,7 @@ fn views(state: &dyn AdminState) -> Vec<ChannelView> {
 }
 
 pub(super) async fn list(state: web::Data<dyn AdminState>) -> HttpResponse {
-    fresh(StatusCode::OK, views(state.as_ref()))
+    uncached_json(StatusCode::OK, views(state.as_ref()))
 }
 
 /// A client that accepts only TOML gets just the settings, in the form in which it can send them back.
@@ -71,7 +71,7 @@ pub(super) async fn show(
     };
     let found = found.ok_or_else(missing)?;
     if request.headers().get(ACCEPT).is_none_or(|accepted| accepted.as_bytes() != TOML.as_bytes()) {
-        return Ok(fresh(StatusCode::OK, found));
+        return Ok(uncached_json(StatusCode::OK, found));
     }
     let text = toml::to_string(&found.settings).map_err(|_| CommandError::from(EditError::Unusual))?;
     Ok(HttpResponse::Ok().insert_header((CACHE_CONTROL, "no-store")).content_type(TOML).body(text))
@@ -129,7 +129,7 @@ pub(super) async fn command(
     } else {
         state.channel_command(command).await?
     };
-    Ok(fresh(StatusCode::OK, Commanded { done, to: Some(to), behind }))
+    Ok(uncached_json(StatusCode::OK, Commanded { done, to: Some(to), behind }))
 }
 
 /// Describes the command for the audit log.

@@ -7,14 +7,14 @@ use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use weft_core::filter::referee::Row;
-use weft_core::sink::merge::{ColumnGiven, Loss, MergeAccount};
+use weft_core::apply::applier::merge::{ColumnGiven, Loss, MergeAccount};
+use weft_core::transport::filter::resolver::Row;
 
 use super::access::Caller;
 use super::audit::{Change, carry_out};
 use super::problem::Refusal;
 use super::state::Done;
-use super::{AdminState, CommandError, fresh, input};
+use super::{AdminState, CommandError, input, uncached_json};
 
 /// The default number of conflicts in a response.
 const LIMIT: u32 = 50;
@@ -183,7 +183,7 @@ pub(super) async fn list(
         )));
     }
     let wanted = ConflictQuery { limit: Some(limit), ..wanted };
-    Ok(fresh(StatusCode::OK, state.conflicts().list(wanted).await?))
+    Ok(uncached_json(StatusCode::OK, state.conflicts().list(wanted).await?))
 }
 
 pub(super) async fn replay(
@@ -196,5 +196,5 @@ pub(super) async fn replay(
     let change = Change { action: "replay", subject, detail: String::new() };
     let work = |state: Arc<dyn AdminState>| async move { state.conflicts().replay(instance, id).await };
     carry_out(&state, &caller, change, work).await?;
-    Ok(fresh(StatusCode::OK, Done { done: true }))
+    Ok(uncached_json(StatusCode::OK, Done { done: true }))
 }

@@ -12,7 +12,7 @@ use super::access::Caller;
 use super::audit::{Change, Outcome, carry_out};
 use super::problem::Refusal;
 use super::state::Done;
-use super::{AdminState, CommandError, fresh, input};
+use super::{AdminState, CommandError, input, uncached_json};
 use crate::copy::blocked::name_cause;
 
 /// The node's operations that these routes need. Any node handles them for all sites.
@@ -35,7 +35,7 @@ pub(super) async fn start(
 ) -> Result<HttpResponse, Refusal> {
     let order: CopyOrder = input::json(&body, r#"{"channel": "orders", "to": "bj.main"}"#)?;
     if order.dry_run {
-        return Ok(fresh(StatusCode::OK, state.copies().start(order).await?));
+        return Ok(uncached_json(StatusCode::OK, state.copies().start(order).await?));
     }
     let mut detail = vec![format!("to {}", order.to)];
     detail.extend(order.right.iter().map(|right| format!("{right} has the correct rows")));
@@ -44,7 +44,7 @@ pub(super) async fn start(
     let change =
         Change { action: "copy", subject: format!("channel {}", order.channel), detail: detail.join("; ") };
     let work = |state: Arc<dyn AdminState>| async move { state.copies().start(order).await };
-    Ok(fresh(StatusCode::ACCEPTED, carry_out(&state, &caller, change, work).await?))
+    Ok(uncached_json(StatusCode::ACCEPTED, carry_out(&state, &caller, change, work).await?))
 }
 
 pub(super) async fn list(state: web::Data<dyn AdminState>) -> HttpResponse {
@@ -53,7 +53,7 @@ pub(super) async fn list(state: web::Data<dyn AdminState>) -> HttpResponse {
     for copy in &mut copies {
         name_cause(copy, &directions);
     }
-    fresh(StatusCode::OK, copies)
+    uncached_json(StatusCode::OK, copies)
 }
 
 pub(super) async fn stop(
@@ -66,7 +66,7 @@ pub(super) async fn stop(
         [&choice.channel, &choice.to, &choice.table].into_iter().filter_map(Option::as_deref).collect();
     let change = Change { action: "stop", subject: "copies".to_owned(), detail: detail.join("; ") };
     carry_out(&state, &caller, change, |state| async move { state.copies().stop(choice).await }).await?;
-    Ok(fresh(StatusCode::OK, Done { done: true }))
+    Ok(uncached_json(StatusCode::OK, Done { done: true }))
 }
 
 pub(super) async fn approve(
@@ -80,5 +80,5 @@ pub(super) async fn approve(
     let subject = format!("copies of channel {}", approval.channel);
     let change = Change { action: "approve", subject, detail: detail.join("; ") };
     carry_out(&state, &caller, change, |state| async move { state.copies().approve(approval).await }).await?;
-    Ok(fresh(StatusCode::OK, Done { done: true }))
+    Ok(uncached_json(StatusCode::OK, Done { done: true }))
 }

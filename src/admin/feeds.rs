@@ -13,15 +13,15 @@ use futures::stream::{self, Stream};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
-use weft_core::feed::envelope::error_line;
-use weft_core::feed::error::FeedError;
-use weft_core::feed::position::FeedStart;
-use weft_core::tables::TableFilter;
+use weft_core::common::tables::TableFilter;
+use weft_core::outputs::feed::envelope::error_line;
+use weft_core::outputs::feed::error::FeedError;
+use weft_core::outputs::feed::position::FeedStart;
 
 use super::access::{Caller, Denied, of_request};
 use super::audit::{Change, Outcome, carry_out};
 use super::problem::Refusal;
-use super::{AdminState, CommandError, denials, fresh, input};
+use super::{AdminState, CommandError, denials, input, uncached_json};
 use crate::config::{Role, Span};
 
 /// How often the token of a streaming response is checked again.
@@ -135,7 +135,7 @@ fn admit(request: &HttpRequest, feed: &str) -> Result<Caller, Refusal> {
 }
 
 pub(super) async fn list(state: web::Data<dyn AdminState>) -> HttpResponse {
-    fresh(StatusCode::OK, state.status().feeds)
+    uncached_json(StatusCode::OK, state.status().feeds)
 }
 
 pub(super) async fn show(
@@ -156,7 +156,7 @@ pub(super) async fn show(
         feed.code = None;
         feed.reason = feed.reason.map(|_| "the reason is shown only to the role viewer or higher".to_owned());
     }
-    Ok(fresh(StatusCode::OK, feed))
+    Ok(uncached_json(StatusCode::OK, feed))
 }
 
 pub(super) async fn tables(
@@ -167,7 +167,7 @@ pub(super) async fn tables(
 ) -> Result<HttpResponse, Refusal> {
     admit(&request, &name)?;
     let FeedTablesQuery { at } = input::query(&request)?;
-    Ok(fresh(StatusCode::OK, state.feeds().tables(name.into_inner(), at).await?))
+    Ok(uncached_json(StatusCode::OK, state.feeds().tables(name.into_inner(), at).await?))
 }
 
 pub(super) async fn changes(
@@ -272,7 +272,7 @@ pub(super) async fn command(
     };
     let change = Change { action, subject: format!("feed {feed}"), detail: to.unwrap_or_default() };
     let work = |state: Arc<dyn AdminState>| async move { state.feeds().command(feed, verb).await };
-    Ok(fresh(StatusCode::OK, carry_out(&state, &caller, change, work).await?))
+    Ok(uncached_json(StatusCode::OK, carry_out(&state, &caller, change, work).await?))
 }
 
 impl From<FeedError> for Refusal {

@@ -12,20 +12,20 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 use weft_actors::status::HeldStatus;
-use weft_core::hold::waiting::WayOut;
-use weft_core::site::audit::AuditEffect;
+use weft_core::apply::hold::release::WayOut;
+use weft_core::cluster::site::audit::AuditEffect;
 
 use super::access::{Caller, Denied};
 use super::audit::{Change, carry_out, refused};
 use super::problem::Refusal;
-use super::{AdminState, ChannelCommand, ChannelVerb, CommandError, fresh};
+use super::{AdminState, ChannelCommand, ChannelVerb, CommandError, uncached_json};
 use crate::config::Role;
 pub(super) use selection::pass_selection;
 pub use selection::{HeldSelection, PassedChanges, SelectedStatement};
 
 /// The maximum number of characters of a statement in the audit log.
 const STATEMENT_CHARS_MAX: usize = 200;
-const FOUND_ANEW_WITHIN: Duration = Duration::from_secs(5);
+const FOUND_AGAIN_WITHIN: Duration = Duration::from_secs(5);
 /// Long enough for a statement to time out on a lock, and for the status to show that at another site.
 const REFUSED_WITHIN: Duration = Duration::from_secs(10);
 const AGAIN_AFTER: Duration = Duration::from_millis(200);
@@ -97,7 +97,7 @@ fn all(state: &dyn AdminState) -> Vec<HeldTables> {
 }
 
 pub(super) async fn list(state: web::Data<dyn AdminState>) -> HttpResponse {
-    fresh(StatusCode::OK, state.held().describe(all(state.as_ref())).await)
+    uncached_json(StatusCode::OK, state.held().describe(all(state.as_ref())).await)
 }
 
 /// Passes or skips one held change, and responds with its description.
@@ -143,7 +143,7 @@ pub(super) async fn command(
             format!("{outcome}; the statement has not finished yet, so check it with weft held list")
         });
     }
-    Ok(fresh(StatusCode::OK, one))
+    Ok(uncached_json(StatusCode::OK, one))
 }
 
 /// Refuses a caller with a lower role, and records the attempt in the audit log.
@@ -204,7 +204,7 @@ async fn await_result(state: &dyn AdminState, passed: &HeldTables) -> Result<(),
 /// Sends the command, with retries. A node that has just taken the direction over needs a moment to find the
 /// held change again, under the same number.
 async fn tell(state: &dyn AdminState, command: ChannelCommand) -> Result<Option<String>, CommandError> {
-    let until = Instant::now() + FOUND_ANEW_WITHIN;
+    let until = Instant::now() + FOUND_AGAIN_WITHIN;
     loop {
         match state.channel_command(command.clone()).await {
             Err(CommandError::Conflict(_)) if Instant::now() < until => sleep(AGAIN_AFTER).await,
@@ -216,7 +216,7 @@ async fn tell(state: &dyn AdminState, command: ChannelCommand) -> Result<Option<
 /// Finds the held change with this number. It waits briefly, because the operator may have seen it at another
 /// node first.
 async fn find(state: &dyn AdminState, number: &str) -> Result<HeldTables, CommandError> {
-    let until = Instant::now() + FOUND_ANEW_WITHIN;
+    let until = Instant::now() + FOUND_AGAIN_WITHIN;
     while Instant::now() < until {
         let mut meant = all(state);
         meant.retain(|one| one.held.number.is_some_and(|known| known.to_string() == number));

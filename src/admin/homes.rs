@@ -9,12 +9,14 @@ use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use weft_core::home::{AtRisk, BucketRule, BucketSet, BucketState, MisroutedWrite, NotBuckets, SharedMap};
+use weft_core::cluster::home::{
+    AtRisk, BucketRule, BucketSet, BucketState, MisroutedWrite, NotBuckets, SharedMap,
+};
 
 use super::access::{Caller, of_request};
 use super::audit::{Change, Outcome, carry_out};
 use super::problem::Refusal;
-use super::{AdminState, CommandError, denials, fresh, input};
+use super::{AdminState, CommandError, denials, input, uncached_json};
 use crate::config::{HomeOptions, Role, Span};
 
 const WAIT_DEFAULT: Duration = Duration::from_secs(30);
@@ -295,7 +297,7 @@ pub(super) async fn list(state: web::Data<dyn AdminState>) -> Result<HttpRespons
     for name in state.homes().names() {
         maps.push(state.homes().show(name, None, Duration::ZERO).await.map_err(unavailable)?);
     }
-    Ok(fresh(StatusCode::OK, maps))
+    Ok(uncached_json(StatusCode::OK, maps))
 }
 
 #[derive(Deserialize)]
@@ -312,7 +314,10 @@ pub(super) async fn show(
 ) -> Result<HttpResponse, Refusal> {
     let HomeMapQuery { after, wait } = input::query(&request)?;
     let wait = time_to_wait("wait", wait.as_deref())?;
-    Ok(fresh(StatusCode::OK, state.homes().show(name.into_inner(), after, wait).await.map_err(unavailable)?))
+    Ok(uncached_json(
+        StatusCode::OK,
+        state.homes().show(name.into_inner(), after, wait).await.map_err(unavailable)?,
+    ))
 }
 
 #[derive(Deserialize)]
@@ -329,7 +334,10 @@ pub(super) async fn lookup(
     let LookupQuery { key } = input::query(&request)?;
     let key =
         key.ok_or_else(|| Refusal::bad("the request needs the query parameter \"key\", as in ?key=7"))?;
-    Ok(fresh(StatusCode::OK, state.homes().lookup(name.into_inner(), key).await.map_err(unavailable)?))
+    Ok(uncached_json(
+        StatusCode::OK,
+        state.homes().lookup(name.into_inner(), key).await.map_err(unavailable)?,
+    ))
 }
 
 impl MoveOrder {
@@ -368,7 +376,7 @@ pub(super) async fn move_buckets(
     let change = Change { action: "move", subject: format!("home map {name}"), detail };
     let work = |state: Arc<dyn AdminState>| async move { state.homes().move_buckets(name, order).await };
     let result = carry_out(&state, &caller, change, work).await?;
-    Ok(fresh(if result.finished { StatusCode::OK } else { StatusCode::ACCEPTED }, result))
+    Ok(uncached_json(if result.finished { StatusCode::OK } else { StatusCode::ACCEPTED }, result))
 }
 
 #[derive(Deserialize)]
@@ -391,5 +399,5 @@ pub(super) async fn misrouted(
             "limit is {limit}, but the maximum is {LIMIT_MAX}; to see more, read weft.misrouted at each instance"
         )));
     }
-    Ok(fresh(StatusCode::OK, state.homes().misrouted(name.into_inner(), limit).await?))
+    Ok(uncached_json(StatusCode::OK, state.homes().misrouted(name.into_inner(), limit).await?))
 }

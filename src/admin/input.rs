@@ -6,7 +6,7 @@ use actix_web::{HttpMessage, HttpRequest};
 use serde::de::DeserializeOwned;
 
 use super::problem::Refusal;
-use crate::wording::{Reworded, Syntax, reword};
+use crate::serde_errors::{Reworded, Syntax, reword};
 
 /// The parameters of the request's query.
 ///

@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::problem::Refusal;
-use super::{AdminState, CommandError, fresh, input};
+use super::{AdminState, CommandError, input, uncached_json};
 use crate::history::report::HistoryReport;
 
 /// The node's operations that these routes need. Each fails for an unknown name.
@@ -88,21 +88,21 @@ type Answered = Result<HttpResponse, Refusal>;
 
 pub(super) async fn history(request: HttpRequest, state: web::Data<dyn AdminState>) -> Answered {
     let HistoryQuery { channel } = input::query(&request)?;
-    Ok(fresh(StatusCode::OK, state.insights().history(channel).await?))
+    Ok(uncached_json(StatusCode::OK, state.insights().history(channel).await?))
 }
 
 pub(super) async fn of_channel(name: web::Path<String>, state: web::Data<dyn AdminState>) -> Answered {
-    Ok(fresh(StatusCode::OK, state.insights().tables_of_channel(name.into_inner()).await?))
+    Ok(uncached_json(StatusCode::OK, state.insights().tables_of_channel(name.into_inner()).await?))
 }
 
 pub(super) async fn of_instance(name: web::Path<String>, state: web::Data<dyn AdminState>) -> Answered {
-    Ok(fresh(StatusCode::OK, state.insights().tables_of_instance(name.into_inner()).await?))
+    Ok(uncached_json(StatusCode::OK, state.insights().tables_of_instance(name.into_inner()).await?))
 }
 
 pub(super) async fn machine(name: web::Path<String>, state: web::Data<dyn AdminState>) -> Answered {
-    Ok(fresh(StatusCode::OK, state.insights().machine(name.into_inner()).await?))
+    Ok(uncached_json(StatusCode::OK, state.insights().machine(name.into_inner()).await?))
 }
 
 pub(super) async fn log(name: web::Path<String>, state: web::Data<dyn AdminState>) -> Answered {
-    Ok(fresh(StatusCode::OK, state.insights().log(name.into_inner()).await?))
+    Ok(uncached_json(StatusCode::OK, state.insights().log(name.into_inner()).await?))
 }

@@ -6,13 +6,13 @@ use actix_web::{HttpRequest, HttpResponse, web};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use weft_actors::status::{ChannelStatus, SourceStatus};
-use weft_core::moment::Moment;
+use weft_core::common::moment::Moment;
 
 use super::access::Caller;
 use super::audit::{Change, carry_out, checked};
 use super::problem::Refusal;
 use super::state::{ApplyQuery, Done, reconfigure};
-use super::{AdminState, CommandError, fresh, input};
+use super::{AdminState, CommandError, input, uncached_json};
 use crate::config::edit;
 use crate::watch::report::WatchedTable;
 
@@ -146,7 +146,7 @@ pub struct StatementView {
 }
 
 pub(super) async fn list(state: web::Data<dyn AdminState>) -> HttpResponse {
-    fresh(StatusCode::OK, state.instances().places())
+    uncached_json(StatusCode::OK, state.instances().places())
 }
 
 pub(super) async fn show(
@@ -162,7 +162,7 @@ pub(super) async fn show(
     report.sources.retain(|source| source.instance == name);
     report.channels.retain(|channel| channel.from == name || channel.to == name);
     let (sources, channels) = (report.sources, report.channels);
-    Ok(fresh(StatusCode::OK, InstanceView { instance, site, servers, sources, channels }))
+    Ok(uncached_json(StatusCode::OK, InstanceView { instance, site, servers, sources, channels }))
 }
 
 pub(super) async fn switch(
@@ -174,13 +174,13 @@ pub(super) async fn switch(
 ) -> Result<HttpResponse, Refusal> {
     let instance = path.into_inner();
     let SwitchBody { to } = input::json(&body, r#"{"to": "db2:3306"}"#)?;
-    edit::check_place(&to).map_err(|error| Refusal::bad(error.to_string()))?;
+    edit::check_host_port(&to).map_err(|error| Refusal::bad(error.to_string()))?;
     let query: ApplyQuery = input::query(&request)?;
     let subject = format!("instance {instance} to {to}");
     let stay = state.instances().successor(instance.clone(), to.clone()).await;
     let change = Change { action: "switch", subject: subject.clone(), detail: String::new() };
     let stay = checked(state.as_ref(), &caller, (!query.dry_run).then_some(change), stay).await?;
-    let edit = move |text: &str| edit::name_server(text, &instance, &to, &stay);
+    let edit = move |text: &str| edit::set_first_server(text, &instance, &to, &stay);
     reconfigure(&state, &caller, ("switch", subject), query, edit).await
 }
 
@@ -192,7 +192,7 @@ pub(super) async fn skip(
     let instance = path.into_inner();
     let change = Change { action: "skip", subject: format!("instance {instance}"), detail: String::new() };
     carry_out(&state, &caller, change, |state| async move { state.instances().skip(instance).await }).await?;
-    Ok(fresh(StatusCode::OK, Done { done: true }))
+    Ok(uncached_json(StatusCode::OK, Done { done: true }))
 }
 
 /// The query of the route `schema`. The instance is in the path.
@@ -213,9 +213,9 @@ pub(super) async fn schema(
         return Err(Refusal::bad(format!("the query parameter \"at\" is not valid: {error}")));
     }
     let wanted = SchemaQuery { instance: path.into_inner(), at, table };
-    Ok(fresh(StatusCode::OK, state.instances().schema(wanted).await?))
+    Ok(uncached_json(StatusCode::OK, state.instances().schema(wanted).await?))
 }
 
 pub(super) async fn watched(state: web::Data<dyn AdminState>) -> Result<HttpResponse, Refusal> {
-    Ok(fresh(StatusCode::OK, state.instances().watched().await?))
+    Ok(uncached_json(StatusCode::OK, state.instances().watched().await?))
 }

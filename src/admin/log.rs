@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::access::Caller;
 use super::audit::{Change, carry_out};
 use super::problem::Refusal;
-use super::{AdminState, CommandError, fresh, input};
+use super::{AdminState, CommandError, input, uncached_json};
 use crate::log;
 
 /// The log level of a node.
@@ -21,7 +21,7 @@ pub struct LogLevel {
 pub(super) async fn show() -> Result<HttpResponse, Refusal> {
     let level =
         log::levels().ok_or_else(|| CommandError::Conflict(log::LevelsError::OtherLog.to_string()))?;
-    Ok(fresh(StatusCode::OK, LogLevel { level }))
+    Ok(uncached_json(StatusCode::OK, LogLevel { level }))
 }
 
 pub(super) async fn change(
@@ -40,5 +40,5 @@ pub(super) async fn change(
         log::set_levels(&wanted.level).map_err(|error| CommandError::Conflict(error.to_string()))
     })
     .await?;
-    Ok(fresh(StatusCode::OK, level))
+    Ok(uncached_json(StatusCode::OK, level))
 }

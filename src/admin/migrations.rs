@@ -6,12 +6,12 @@ use actix_web::http::StatusCode;
 use actix_web::{HttpResponse, web};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use weft_core::hold::approval::{Approval, ApprovalState};
+use weft_core::apply::hold::approval::{Approval, ApprovalState};
 
 use super::access::Caller;
 use super::audit::{Change, Outcome, carry_out};
 use super::problem::Refusal;
-use super::{AdminState, CommandError, fresh, input};
+use super::{AdminState, CommandError, input, uncached_json};
 use crate::config::Role;
 
 /// The node's operations that these routes need. `instance` is the full name of the instance where the
@@ -163,7 +163,7 @@ pub(super) async fn start(
     };
     let request = NewApproval { channel, who: caller.who().to_owned(), may_destroy };
     let work = |state: Arc<dyn AdminState>| async move { state.migrations().start(instance, request).await };
-    Ok(fresh(StatusCode::CREATED, carry_out(&state, &caller, change, work).await?))
+    Ok(uncached_json(StatusCode::CREATED, carry_out(&state, &caller, change, work).await?))
 }
 
 /// Renewals come several times a second, so only the start and the finish are in the audit log.
@@ -174,7 +174,7 @@ pub(super) async fn renew(
 ) -> Result<HttpResponse, Refusal> {
     let (instance, id) = path.into_inner();
     let renewal = Renewal { id, who: caller.who().to_owned(), is_last: false };
-    Ok(fresh(StatusCode::OK, state.migrations().renew(instance, renewal).await?))
+    Ok(uncached_json(StatusCode::OK, state.migrations().renew(instance, renewal).await?))
 }
 
 pub(super) async fn finish(
@@ -193,7 +193,7 @@ pub(super) async fn finish(
             _ => Ok(migration),
         }
     };
-    Ok(fresh(StatusCode::OK, carry_out(&state, &caller, change, work).await?))
+    Ok(uncached_json(StatusCode::OK, carry_out(&state, &caller, change, work).await?))
 }
 
 pub(super) async fn show(
@@ -201,7 +201,7 @@ pub(super) async fn show(
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
     let (instance, id) = path.into_inner();
-    Ok(fresh(StatusCode::OK, state.migrations().progress(instance, id).await?))
+    Ok(uncached_json(StatusCode::OK, state.migrations().progress(instance, id).await?))
 }
 
 /// The message for an approval that has expired.

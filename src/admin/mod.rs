@@ -67,7 +67,7 @@ use actix_web::http::header::CACHE_CONTROL;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use weft_actors::status::StatusReport;
-use weft_core::site::audit::Record;
+use weft_core::cluster::site::audit::Record;
 
 pub use access::Caller;
 pub use audit::AuditEntry;
@@ -83,7 +83,7 @@ pub use log::LogLevel;
 pub use nodes::{NodeCommand, NodeVerb};
 pub use problem::Problem;
 use repairs::Repairs;
-pub use routes::{Served, routes};
+pub use routes::{ApiRoute, routes};
 pub use server::{AdminServer, serve};
 pub use state::Ready;
 pub use tls::AdminTls;
@@ -262,7 +262,7 @@ pub struct ChannelCommand {
     /// direction stopped.
     pub scn: Option<String>,
     /// For `rewind`, `may-rewind` and `run-until`: an SCN or a time, in a form that
-    /// [`Moment`](weft_core::moment::Moment) parses.
+    /// [`Moment`](weft_core::common::moment::Moment) parses.
     #[serde(default)]
     pub since: Option<String>,
     /// For `pass-held` and `skip-held`: the number of the held change.
@@ -360,6 +360,6 @@ impl From<EditError> for CommandError {
 }
 
 /// Returns a JSON response that must not be cached.
-fn fresh(code: StatusCode, body: impl Serialize) -> HttpResponse {
+fn uncached_json(code: StatusCode, body: impl Serialize) -> HttpResponse {
     HttpResponse::build(code).insert_header((CACHE_CONTROL, "no-store")).json(body)
 }

@@ -8,7 +8,7 @@ use super::access::Caller;
 use super::audit::{Change, carry_out};
 use super::problem::Refusal;
 use super::state::{Done, reconfigure};
-use super::{AdminState, fresh, input};
+use super::{AdminState, input, uncached_json};
 use crate::config::edit;
 
 /// An operator's command for a node.
@@ -53,7 +53,7 @@ pub(super) async fn command(
     let change = Change { action: verb.as_str(), subject: format!("node {node}"), detail: String::new() };
     let command = NodeCommand { node, verb };
     carry_out(&state, &caller, change, |state| async move { state.node_command(command).await }).await?;
-    Ok(fresh(StatusCode::OK, Done { done: true }))
+    Ok(uncached_json(StatusCode::OK, Done { done: true }))
 }
 
 pub(super) async fn remove(

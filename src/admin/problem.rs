@@ -59,7 +59,7 @@ impl Refusal {
 
 /// Middleware that turns the HTTP framework's own errors into the same format as all others. `body_max` is
 /// the route's limit for the body, in bytes.
-pub(super) async fn in_own_words(
+pub(super) async fn as_problem_json(
     body_max: usize,
     request: ServiceRequest,
     next: Next<BoxBody>,

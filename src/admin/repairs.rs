@@ -11,7 +11,7 @@ use super::audit::{Change, carry_out};
 use super::problem::Refusal;
 use super::state::Done;
 use super::verify::Started;
-use super::{AdminState, CommandError, fresh, input};
+use super::{AdminState, CommandError, input, uncached_json};
 use crate::repair::report::{RepairOrder, RepairRun};
 
 /// The node's operations that these routes need. None of them waits, because a repair runs in the background.
@@ -49,11 +49,11 @@ pub(super) async fn start(
         Change { action: "repair", subject: format!("channel {}", order.channel), detail: detail.join("; ") };
     let who = caller.who().to_owned();
     let work = |state: Arc<dyn AdminState>| async move { state.repairs().start(order, who) };
-    Ok(fresh(StatusCode::ACCEPTED, Started { id: carry_out(&state, &caller, change, work).await? }))
+    Ok(uncached_json(StatusCode::ACCEPTED, Started { id: carry_out(&state, &caller, change, work).await? }))
 }
 
 pub(super) async fn runs(state: web::Data<dyn AdminState>) -> HttpResponse {
-    fresh(StatusCode::OK, state.repairs().runs())
+    uncached_json(StatusCode::OK, state.repairs().runs())
 }
 
 pub(super) async fn run(
@@ -61,7 +61,7 @@ pub(super) async fn run(
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
     let found = state.repairs().runs().into_iter().find(|run| run.id == *id);
-    Ok(fresh(StatusCode::OK, found.ok_or_else(|| no_such_repair(*id))?))
+    Ok(uncached_json(StatusCode::OK, found.ok_or_else(|| no_such_repair(*id))?))
 }
 
 pub(super) async fn stop(
@@ -72,7 +72,7 @@ pub(super) async fn stop(
     let id = id.into_inner();
     let change = Change { action: "stop", subject: format!("repair {id}"), detail: String::new() };
     carry_out(&state, &caller, change, |state| async move { state.repairs().stop(id) }).await?;
-    Ok(fresh(StatusCode::OK, Done { done: true }))
+    Ok(uncached_json(StatusCode::OK, Done { done: true }))
 }
 
 /// Returns the error for an unknown id. A node forgets runs when it restarts, and keeps only the last few.

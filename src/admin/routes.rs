@@ -43,7 +43,7 @@ const CONFIG_BYTES_MAX: usize = 4 << 20;
 const COMPARED_BYTES_MAX: usize = 2 << 20;
 
 /// The definition of one route.
-pub struct Served {
+pub struct ApiRoute {
     pub method: Method,
     /// The actix pattern, in which `{name}` matches one segment.
     pub path: &'static str,
@@ -61,7 +61,7 @@ pub struct Served {
     answers: BodyShape,
 }
 
-impl Served {
+impl ApiRoute {
     /// Defines a route whose response only confirms that it succeeded.
     fn of(
         method: Method,
@@ -69,30 +69,30 @@ impl Served {
         needs: impl Into<Option<Role>>,
         answer: fn() -> Route,
         about: &'static str,
-    ) -> Served {
+    ) -> ApiRoute {
         let (needs, answers) = (needs.into(), BodyShape::of::<Done>());
         let (query, takes): (&[_], _) = (&[], Vec::new());
-        Served { method, path, needs, answer, body_max: BODY_BYTES_MAX, about, query, takes, answers }
+        ApiRoute { method, path, needs, answer, body_max: BODY_BYTES_MAX, about, query, takes, answers }
     }
 
-    fn giving(self, answers: BodyShape) -> Served {
-        Served { answers, ..self }
+    fn giving(self, answers: BodyShape) -> ApiRoute {
+        ApiRoute { answers, ..self }
     }
 
-    fn with_query(self, query: &'static [(&'static str, &'static str)]) -> Served {
-        Served { query, ..self }
+    fn with_query(self, query: &'static [(&'static str, &'static str)]) -> ApiRoute {
+        ApiRoute { query, ..self }
     }
 
-    fn taking(self, takes: impl IntoIterator<Item = BodyShape>) -> Served {
-        Served { takes: takes.into_iter().collect(), ..self }
+    fn taking(self, takes: impl IntoIterator<Item = BodyShape>) -> ApiRoute {
+        ApiRoute { takes: takes.into_iter().collect(), ..self }
     }
 
-    fn up_to(self, body_max: usize) -> Served {
-        Served { body_max, ..self }
+    fn up_to(self, body_max: usize) -> ApiRoute {
+        ApiRoute { body_max, ..self }
     }
 
     /// Marks a route that changes the configuration.
-    fn applying(self) -> Served {
+    fn applying(self) -> ApiRoute {
         self.giving(BodyShape::of::<Applied>()).with_query(&[
             ("dry_run", "If true, only report what would change."),
             ("accept", "The error codes of `weft check` to accept, separated by commas."),
@@ -108,24 +108,24 @@ fn get(
     needs: impl Into<Option<Role>>,
     answer: fn() -> Route,
     about: &'static str,
-) -> Served {
-    Served::of(Method::GET, path, needs, answer, about)
+) -> ApiRoute {
+    ApiRoute::of(Method::GET, path, needs, answer, about)
 }
 
-fn post(path: &'static str, needs: Role, answer: fn() -> Route, about: &'static str) -> Served {
-    Served::of(Method::POST, path, needs, answer, about)
+fn post(path: &'static str, needs: Role, answer: fn() -> Route, about: &'static str) -> ApiRoute {
+    ApiRoute::of(Method::POST, path, needs, answer, about)
 }
 
-fn put(path: &'static str, needs: Role, answer: fn() -> Route, about: &'static str) -> Served {
-    Served::of(Method::PUT, path, needs, answer, about)
+fn put(path: &'static str, needs: Role, answer: fn() -> Route, about: &'static str) -> ApiRoute {
+    ApiRoute::of(Method::PUT, path, needs, answer, about)
 }
 
-fn delete(path: &'static str, needs: Role, answer: fn() -> Route, about: &'static str) -> Served {
-    Served::of(Method::DELETE, path, needs, answer, about)
+fn delete(path: &'static str, needs: Role, answer: fn() -> Route, about: &'static str) -> ApiRoute {
+    ApiRoute::of(Method::DELETE, path, needs, answer, about)
 }
 
 /// Returns every route that the server has.
-pub fn routes() -> Vec<Served> {
+pub fn routes() -> Vec<ApiRoute> {
     let all = [
         of_the_console(),
         of_the_node(),
@@ -145,7 +145,7 @@ pub fn routes() -> Vec<Served> {
 }
 
 /// The console's files contain no data, so they need no role.
-fn of_the_console() -> Vec<Served> {
+fn of_the_console() -> Vec<ApiRoute> {
     vec![
         get("/", None, || web::to(console::index), "Open the web console")
             .giving(BodyShape::text("text/html")),
@@ -155,7 +155,7 @@ fn of_the_console() -> Vec<Served> {
 }
 
 /// The routes about this node.
-fn of_the_node() -> Vec<Served> {
+fn of_the_node() -> Vec<ApiRoute> {
     vec![
         get("/healthz", None, || web::to(state::healthz), "Check that the node's process is running")
             .giving(BodyShape::of::<Alive>()),
@@ -185,7 +185,7 @@ fn of_the_node() -> Vec<Served> {
 }
 
 /// The routes about all sites, their nodes and their instances.
-fn of_the_deployment() -> Vec<Served> {
+fn of_the_deployment() -> Vec<ApiRoute> {
     vec![
         get("/v1/status", Viewer, || web::to(state::status), "Get the status of the whole deployment")
             .giving(BodyShape::of::<StatusReport>()),
@@ -244,7 +244,7 @@ fn of_the_deployment() -> Vec<Served> {
     ]
 }
 
-fn of_copies() -> Vec<Served> {
+fn of_copies() -> Vec<ApiRoute> {
     vec![
         get(
             "/v1/copies",
@@ -277,7 +277,7 @@ fn of_copies() -> Vec<Served> {
     ]
 }
 
-fn of_channels() -> Vec<Served> {
+fn of_channels() -> Vec<ApiRoute> {
     vec![
         get("/v1/channels", Viewer, || web::to(channels::list), "List the channels")
             .giving(BodyShape::list_of::<ChannelView>()),
@@ -312,7 +312,7 @@ fn of_channels() -> Vec<Served> {
 }
 
 /// Only an admin, or a token that lists the feed, may read its rows and tables.
-fn of_feeds() -> Vec<Served> {
+fn of_feeds() -> Vec<ApiRoute> {
     vec![
         get("/v1/feeds", Viewer, || web::to(feeds::list), "List the feeds")
             .giving(BodyShape::list_of::<FeedStatus>()),
@@ -357,7 +357,7 @@ fn of_feeds() -> Vec<Served> {
 }
 
 /// Only an admin may download a binlog, because it contains every row.
-fn of_binlogs() -> Vec<Served> {
+fn of_binlogs() -> Vec<ApiRoute> {
     vec![
         get(
             "/v1/instances/{name}/replicas",
@@ -394,7 +394,7 @@ fn of_binlogs() -> Vec<Served> {
 }
 
 /// The routes for conflicts, comparisons and repairs.
-fn of_data() -> Vec<Served> {
+fn of_data() -> Vec<ApiRoute> {
     vec![
         get(
             "/v1/conflicts",
@@ -468,11 +468,11 @@ fn of_data() -> Vec<Served> {
 
 /// Registers the routes, each with its authorization check.
 pub(super) fn configure(config: &mut web::ServiceConfig) {
-    for Served { method, path, needs, body_max, answer, .. } in routes() {
+    for ApiRoute { method, path, needs, body_max, answer, .. } in routes() {
         let guarded =
             from_fn(move |request: ServiceRequest, next: Next<BoxBody>| denials::guard(needs, request, next));
         let worded = from_fn(move |request: ServiceRequest, next: Next<BoxBody>| {
-            problem::in_own_words(body_max, request, next)
+            problem::as_problem_json(body_max, request, next)
         });
         let resource = web::resource(path)
             .guard(guard::Method(method))

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::access::{Caller, of_request};
 use super::audit::{Change, carry_out, checked};
 use super::problem::Refusal;
-use super::{Acceptance, AdminState, ApplyDepth, CommandError, Compared, Edit, fresh, input};
+use super::{Acceptance, AdminState, ApplyDepth, CommandError, Compared, Edit, input, uncached_json};
 use crate::config::edit::EditError;
 use crate::config::{Role, secrets};
 
@@ -37,7 +37,7 @@ pub(super) struct Alive {
 }
 
 pub(super) async fn healthz() -> HttpResponse {
-    fresh(StatusCode::OK, Alive { alive: true })
+    uncached_json(StatusCode::OK, Alive { alive: true })
 }
 
 /// Whether the node is part of its site's majority and its assigned work is running.
@@ -77,7 +77,7 @@ pub(super) async fn readyz(
         reasons = vec![format!("the reasons are shown only to the role viewer or higher: {denied}")];
     }
     let code = if ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    Ok(fresh(code, Ready { ready, reasons }))
+    Ok(uncached_json(code, Ready { ready, reasons }))
 }
 
 pub(super) async fn metrics(
@@ -89,11 +89,11 @@ pub(super) async fn metrics(
 }
 
 pub(super) async fn session(caller: Caller) -> HttpResponse {
-    fresh(StatusCode::OK, caller)
+    uncached_json(StatusCode::OK, caller)
 }
 
 pub(super) async fn status(state: web::Data<dyn AdminState>) -> HttpResponse {
-    fresh(StatusCode::OK, state.status())
+    uncached_json(StatusCode::OK, state.status())
 }
 
 /// The query of the routes that change the configuration.
@@ -151,12 +151,12 @@ pub(super) async fn reconfigure(
     let asked = (!dry_run).then(|| change(String::new()));
     let would_be = checked(state.as_ref(), caller, asked, would_be).await?;
     if dry_run {
-        return Ok(fresh(StatusCode::OK, would_be));
+        return Ok(uncached_json(StatusCode::OK, would_be));
     }
     let accepted = edit.acceptance.codes.iter().map(|code| format!("accepts {code}"));
     let change = change(Vec::from_iter(would_be.changes.into_iter().chain(accepted)).join("; "));
     let work = |state: Arc<dyn AdminState>| async move { state.reconfigure(edit, ApplyDepth::Whole).await };
-    Ok(fresh(StatusCode::OK, carry_out(state, caller, change, work).await?))
+    Ok(uncached_json(StatusCode::OK, carry_out(state, caller, change, work).await?))
 }
 
 pub(super) async fn compared(
@@ -174,5 +174,5 @@ pub(super) async fn compared(
     let detail = found.iter().map(line).collect::<Vec<_>>().join("; ");
     let change = Change { action: "set", subject: "metrics of weft verify".to_owned(), detail };
     carry_out(&state, &caller, change, |state| async move { state.compared(&found) }).await?;
-    Ok(fresh(StatusCode::OK, Done { done: true }))
+    Ok(uncached_json(StatusCode::OK, Done { done: true }))
 }

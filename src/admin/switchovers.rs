@@ -6,14 +6,16 @@ use actix_web::http::StatusCode;
 use actix_web::{HttpResponse, web};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use weft_core::scn::Scn;
-use weft_core::switchover::record::{FenceState, InstanceWrites, Switchover, SwitchoverPhase, WriteAccess};
+use weft_core::cluster::switchover::record::{
+    FenceState, InstanceWrites, Switchover, SwitchoverPhase, WriteAccess,
+};
+use weft_core::common::scn::Scn;
 
 use super::access::Caller;
 use super::audit::{Change, Outcome, carry_out};
 use super::held::require_admin;
 use super::problem::Refusal;
-use super::{AdminState, CommandError, fresh, input};
+use super::{AdminState, CommandError, input, uncached_json};
 use crate::config::Span;
 
 const TIMEOUT: Span = Span::secs(30);
@@ -194,7 +196,10 @@ pub(super) async fn start(
         return Err(Refusal::bad(format!("the field \"timeout\" is not valid: {problem}")));
     }
     if wanted.dry_run {
-        return Ok(fresh(StatusCode::OK, SwitchoverView::from(state.switchovers().start(wanted).await?)));
+        return Ok(uncached_json(
+            StatusCode::OK,
+            SwitchoverView::from(state.switchovers().start(wanted).await?),
+        ));
     }
     let mut detail = vec![format!("from {} to {}", wanted.from, wanted.to)];
     detail.extend(wanted.force.then(|| "forced".to_owned()));
@@ -210,14 +215,14 @@ pub(super) async fn start(
     let work = |state: Arc<dyn AdminState>| async move { state.switchovers().start(wanted).await };
     let started = carry_out(&state, &caller, change, work).await?;
     let code = if started.phase.is_finished() { StatusCode::OK } else { StatusCode::ACCEPTED };
-    Ok(fresh(code, SwitchoverView::from(started)))
+    Ok(uncached_json(code, SwitchoverView::from(started)))
 }
 
 pub(super) async fn show(
     name: web::Path<String>,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
-    Ok(fresh(StatusCode::OK, state.switchovers().show(name.into_inner()).await?))
+    Ok(uncached_json(StatusCode::OK, state.switchovers().show(name.into_inner()).await?))
 }
 
 pub(super) async fn abort(
@@ -228,7 +233,7 @@ pub(super) async fn abort(
     let name = name.into_inner();
     let change = Change { action: "abort", subject: format!("switchover to {name}"), detail: String::new() };
     let work = |state: Arc<dyn AdminState>| async move { state.switchovers().abort(name).await };
-    Ok(fresh(StatusCode::OK, carry_out(&state, &caller, change, work).await?))
+    Ok(uncached_json(StatusCode::OK, carry_out(&state, &caller, change, work).await?))
 }
 
 pub(super) async fn release(
@@ -239,5 +244,5 @@ pub(super) async fn release(
     let name = name.into_inner();
     let change = Change { action: "release", subject: format!("fence of {name}"), detail: String::new() };
     let work = |state: Arc<dyn AdminState>| async move { state.switchovers().release(name).await };
-    Ok(fresh(StatusCode::OK, carry_out(&state, &caller, change, work).await?))
+    Ok(uncached_json(StatusCode::OK, carry_out(&state, &caller, change, work).await?))
 }

@@ -19,7 +19,7 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::config::{AdminTlsFiles, ConfigProblem};
 use crate::peer::pem;
-use crate::peer::watched::{Watched, warn_if_open};
+use crate::peer::reload::{Watched, warn_if_open};
 
 /// A server's TLS certificate and CAs, which are reloaded when their files change.
 #[derive(Clone)]

@@ -13,7 +13,7 @@ use super::access::Caller;
 use super::audit::{Change, carry_out};
 use super::problem::Refusal;
 use super::state::Done;
-use super::{AdminState, CommandError, fresh, input};
+use super::{AdminState, CommandError, input, uncached_json};
 
 /// The node's operations that these routes need. None of them waits for a comparison.
 pub trait Verifications: Send + Sync {
@@ -196,7 +196,7 @@ pub(super) async fn start(
     let change = Change { action: "verify", subject: format!("channel {channel}"), detail: String::new() };
     let work = |state: Arc<dyn AdminState>| async move { state.verifications().start(&channel) };
     let id = carry_out(&state, &caller, change, work).await?;
-    Ok(fresh(StatusCode::ACCEPTED, Started { id }))
+    Ok(uncached_json(StatusCode::ACCEPTED, Started { id }))
 }
 
 pub(super) async fn dismiss(
@@ -212,7 +212,7 @@ pub(super) async fn dismiss(
         detail,
     };
     let work = |state: Arc<dyn AdminState>| async move { state.verifications().dismiss(marks).await };
-    Ok(fresh(StatusCode::OK, Dismissed { marks: carry_out(&state, &caller, change, work).await? }))
+    Ok(uncached_json(StatusCode::OK, Dismissed { marks: carry_out(&state, &caller, change, work).await? }))
 }
 
 pub(super) async fn report(
@@ -226,11 +226,11 @@ pub(super) async fn report(
     let change = Change { action: "report", subject, detail: String::new() };
     let work = |state: Arc<dyn AdminState>| async move { state.verifications().report(findings).await };
     carry_out(&state, &caller, change, work).await?;
-    Ok(fresh(StatusCode::OK, Done { done: true }))
+    Ok(uncached_json(StatusCode::OK, Done { done: true }))
 }
 
 pub(super) async fn runs(state: web::Data<dyn AdminState>) -> HttpResponse {
-    fresh(StatusCode::OK, state.verifications().runs())
+    uncached_json(StatusCode::OK, state.verifications().runs())
 }
 
 pub(super) async fn run(
@@ -238,7 +238,7 @@ pub(super) async fn run(
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
     let found = state.verifications().runs().into_iter().find(|run| run.id == *id);
-    Ok(fresh(StatusCode::OK, found.ok_or_else(|| no_such_run(*id))?))
+    Ok(uncached_json(StatusCode::OK, found.ok_or_else(|| no_such_run(*id))?))
 }
 
 pub(super) async fn stop(
@@ -250,7 +250,7 @@ pub(super) async fn stop(
     let change = Change { action: "stop", subject: format!("verify run {id}"), detail: String::new() };
     let work = |state: Arc<dyn AdminState>| async move { state.verifications().stop(id) };
     carry_out(&state, &caller, change, work).await?;
-    Ok(fresh(StatusCode::OK, Done { done: true }))
+    Ok(uncached_json(StatusCode::OK, Done { done: true }))
 }
 
 /// Returns the error for an unknown id. A node forgets runs when it restarts, and keeps only the last few.

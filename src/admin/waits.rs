@@ -7,11 +7,11 @@ use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use weft_core::feed::position::FeedPosition;
-use weft_core::gtid::GtidPosition;
+use weft_core::common::gtid::GtidPosition;
+use weft_core::outputs::feed::position::FeedPosition;
 
 use super::problem::Refusal;
-use super::{AdminState, CommandError, fresh, input};
+use super::{AdminState, CommandError, input, uncached_json};
 use crate::config::Span;
 
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
@@ -159,7 +159,7 @@ pub(super) async fn position(
     let instance = path.into_inner();
     let found = state.waits().current_position(instance.clone()).await?;
     let (position, scn) = (found.to_string(), found.scn.to_string());
-    Ok(fresh(StatusCode::OK, InstancePosition { instance, position, scn }))
+    Ok(uncached_json(StatusCode::OK, InstancePosition { instance, position, scn }))
 }
 
 pub(super) async fn wait(
@@ -170,5 +170,5 @@ pub(super) async fn wait(
     let order = input::query::<WaitParameters>(&request)?.order(path.into_inner())?;
     let (from, to, began) = (order.from.clone(), order.to.clone(), std::time::Instant::now());
     state.waits().wait(order).await?;
-    Ok(fresh(StatusCode::OK, Waited { from, to, waited_ms: began.elapsed().as_millis() as u64 }))
+    Ok(uncached_json(StatusCode::OK, Waited { from, to, waited_ms: began.elapsed().as_millis() as u64 }))
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use weft_actors::status::{ChannelStatus, StatusReport};
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::rules::{Alert, CHANNEL_STOPPED, FEED_STOPPED, NOT_READ, TABLES_HELD};
 

@@ -21,7 +21,7 @@ const TURN: Duration = Duration::from_secs(30);
 const SPREAD: Duration = Duration::from_secs(5);
 /// An alert is resolved when no node has detected it for this long. That is longer than work takes to move to
 /// another node.
-const CALM: Duration = Duration::from_secs(20);
+const RESOLVE_AFTER: Duration = Duration::from_secs(20);
 /// A restarted node detects an existing problem again within this time.
 const FOUND_AGAIN: Duration = Duration::from_secs(60);
 /// A node loses the results of its comparisons when it exits. That must not resolve the alert, so it lasts
@@ -57,7 +57,7 @@ impl std::fmt::Display for Addressee {
 
 /// The last notification about an episode that a receiver has accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum ToldSoFar {
+pub enum NotifiedState {
     Nothing,
     Firing,
     Resolved,
@@ -73,18 +73,18 @@ pub struct Episode {
     pub since_ms: u64,
     pub ended_ms: Option<u64>,
     /// What each receiver has been sent. For email, this is what all recipients have been sent.
-    pub told: BTreeMap<AlertReceiver, ToldSoFar>,
+    pub told: BTreeMap<AlertReceiver, NotifiedState>,
     /// What each email recipient has been sent, by address.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub mailed: BTreeMap<String, ToldSoFar>,
+    pub mailed: BTreeMap<String, NotifiedState>,
 }
 
 impl Episode {
-    fn to_tell(&self) -> ToldSoFar {
-        if self.ended_ms.is_some() { ToldSoFar::Resolved } else { ToldSoFar::Firing }
+    fn to_tell(&self) -> NotifiedState {
+        if self.ended_ms.is_some() { NotifiedState::Resolved } else { NotifiedState::Firing }
     }
 
-    /// Returns whether this addressee has yet to be notified of an episode that is [due](Teller::due).
+    /// Returns whether this addressee has yet to be notified of an episode that is [due](AlertTracker::due).
     pub fn is_news_to(&self, addressee: &Addressee) -> bool {
         match addressee {
             Addressee::Webhook => true,
@@ -104,7 +104,7 @@ impl Episode {
     }
 }
 
-fn keep_most<K: Ord + Clone>(own: &mut BTreeMap<K, ToldSoFar>, other: &BTreeMap<K, ToldSoFar>) {
+fn keep_most<K: Ord + Clone>(own: &mut BTreeMap<K, NotifiedState>, other: &BTreeMap<K, NotifiedState>) {
     for (receiver, theirs) in other {
         let own = own.entry(receiver.clone()).or_insert(*theirs);
         *own = (*own).max(*theirs);
@@ -123,7 +123,7 @@ pub struct AlertNews {
 
 /// Another live node, and its alert state.
 #[derive(Debug, Clone)]
-pub struct Witness {
+pub struct PeerAlerts {
     pub node: String,
     pub site: String,
     pub leads: bool,
@@ -131,12 +131,12 @@ pub struct Witness {
 }
 
 /// The input of one step: everything that a node knows at that moment.
-pub struct Surroundings<'a> {
+pub struct AlertInputs<'a> {
     pub leads: bool,
     /// This node's own symptoms.
     pub symptoms: &'a [Symptom],
     /// The other nodes that this node can reach.
-    pub others: &'a [Witness],
+    pub others: &'a [PeerAlerts],
     /// All sites that have nodes.
     pub sites: &'a BTreeSet<String>,
     pub receivers: &'a [AlertReceiver],
@@ -147,41 +147,41 @@ pub struct Surroundings<'a> {
 }
 
 /// This node's recent observations of an alert's condition.
-struct Suspicion {
+struct AlertObservation {
     wrong_since: Option<Duration>,
     /// The time at which the alert is resolved, unless it is detected again.
-    calm_at: Duration,
+    resolves_at: Duration,
 }
 
 /// One node's state machine for alerts, which tracks the episodes and decides which notifications the node
 /// must send.
-pub struct Teller {
+pub struct AlertTracker {
     node: String,
     site: String,
     episodes: BTreeMap<Alert, Episode>,
-    suspicions: BTreeMap<Alert, Suspicion>,
+    observations: BTreeMap<Alert, AlertObservation>,
     /// When each pending notification became necessary.
-    owed: BTreeMap<(Alert, AlertReceiver, ToldSoFar), Duration>,
+    pending_since: BTreeMap<(Alert, AlertReceiver, NotifiedState), Duration>,
     /// The sites and ids of the other live nodes.
     living: Vec<(String, String)>,
 }
 
-impl Teller {
-    /// `kept` has the episodes that the node saved before it last exited.
-    pub fn new(node: &str, site: &str, kept: Vec<Episode>) -> Teller {
-        Teller {
+impl AlertTracker {
+    /// `saved` has the episodes that the node saved before it last exited.
+    pub fn new(node: &str, site: &str, saved: Vec<Episode>) -> AlertTracker {
+        AlertTracker {
             node: node.to_owned(),
             site: site.to_owned(),
-            episodes: kept.into_iter().map(|episode| (episode.alert.clone(), episode)).collect(),
-            suspicions: BTreeMap::new(),
-            owed: BTreeMap::new(),
+            episodes: saved.into_iter().map(|episode| (episode.alert.clone(), episode)).collect(),
+            observations: BTreeMap::new(),
+            pending_since: BTreeMap::new(),
             living: Vec::new(),
         }
     }
 
     /// Processes the current observations, and returns the state to send to the other nodes. Call it about
     /// once a second.
-    pub fn step(&mut self, around: &Surroundings<'_>) -> AlertNews {
+    pub fn step(&mut self, around: &AlertInputs<'_>) -> AlertNews {
         self.living = around.others.iter().map(|other| (other.site.clone(), other.node.clone())).collect();
         for theirs in around.others.iter().flat_map(|other| &other.news.episodes) {
             let own = self.episodes.entry(theirs.alert.clone()).or_insert_with(|| theirs.clone());
@@ -189,7 +189,7 @@ impl Teller {
             own.merge(theirs);
             if was_open && own.ended_ms.is_some() {
                 // The evidence for the alert may be older than its resolution.
-                self.suspicions.remove(&theirs.alert);
+                self.observations.remove(&theirs.alert);
             }
         }
         let mut hears = BTreeMap::from([(self.site.clone(), around.leads)]);
@@ -199,18 +199,18 @@ impl Teller {
         // otherwise undo each other's decisions.
         let may_begin = around.leads || !hears[&self.site];
         for symptom in self.gathered(around, &hears, &symptoms).into_values() {
-            self.weigh(symptom, may_begin, around);
+            self.observe(symptom, may_begin, around);
         }
-        self.end_what_is_calm(around);
+        self.resolve_cleared(around);
         self.forget_old(around);
-        self.note_what_is_owed(around);
+        self.update_pending(around);
         AlertNews { hears, symptoms, episodes: self.episodes.values().cloned().collect() }
     }
 
     /// Returns the episodes that this node must send to the receiver now.
     pub fn due(&self, receiver: AlertReceiver, now: Duration) -> Vec<Episode> {
         let is_due = |episode: &&Episode| {
-            let since = self.owed.get(&(episode.alert.clone(), receiver, episode.to_tell()));
+            let since = self.pending_since.get(&(episode.alert.clone(), receiver, episode.to_tell()));
             let turn = self.place_in_line(&episode.alert).map(|place| TURN * place);
             let is_untold = episode.told.get(&receiver).is_some_and(|told| *told < episode.to_tell());
             // A node that has just started does not know yet which nodes are alive, and what they have sent.
@@ -268,7 +268,7 @@ impl Teller {
     /// that any node can reach is not down, even if the link between two sites is cut.
     fn gathered(
         &self,
-        around: &Surroundings<'_>,
+        around: &AlertInputs<'_>,
         hears: &BTreeMap<String, bool>,
         own: &[Symptom],
     ) -> BTreeMap<Alert, Symptom> {
@@ -288,19 +288,22 @@ impl Teller {
         all.into_iter().map(|symptom| (symptom.alert.clone(), symptom)).collect()
     }
 
-    fn weigh(&mut self, Symptom { alert, health, value }: Symptom, may_begin: bool, at: &Surroundings<'_>) {
+    fn observe(&mut self, Symptom { alert, health, value }: Symptom, may_begin: bool, at: &AlertInputs<'_>) {
         let Some(rule) = rules::named(&alert.rule) else { return };
-        let fresh = Suspicion { wrong_since: None, calm_at: at.now + SPREAD };
-        let suspicion = self.suspicions.entry(alert.clone()).or_insert(fresh);
+        let fresh = AlertObservation { wrong_since: None, resolves_at: at.now + SPREAD };
+        let observation = self.observations.entry(alert.clone()).or_insert(fresh);
         if health == Health::Well {
-            *suspicion = Suspicion { wrong_since: None, calm_at: suspicion.calm_at.min(at.now + SPREAD) };
+            *observation = AlertObservation {
+                wrong_since: None,
+                resolves_at: observation.resolves_at.min(at.now + SPREAD),
+            };
             return;
         }
-        suspicion.calm_at = at.now.max(FOUND_AGAIN) + calm_after(&alert);
+        observation.resolves_at = at.now.max(FOUND_AGAIN) + resolve_delay(&alert);
         if health == Health::Unsure {
             return;
         }
-        let held = at.now - *suspicion.wrong_since.get_or_insert(at.now);
+        let held = at.now - *observation.wrong_since.get_or_insert(at.now);
         let (round, after) = match self.episodes.get(&alert) {
             Some(Episode { ended_ms: None, .. }) => return,
             Some(ended) => (ended.round + 1, rule.after.max(SPREAD)),
@@ -316,54 +319,56 @@ impl Teller {
         }
     }
 
-    fn end_what_is_calm(&mut self, at: &Surroundings<'_>) {
+    fn resolve_cleared(&mut self, at: &AlertInputs<'_>) {
         for episode in self.episodes.values_mut().filter(|episode| episode.ended_ms.is_none()) {
             let alert = &episode.alert;
             let is_removed = !at.sites.contains(&alert.site);
             if (alert.rule == SITE_DOWN) == (alert.site == self.site) && !is_removed {
                 continue;
             }
-            let unseen =
-                Suspicion { wrong_since: None, calm_at: at.now.max(FOUND_AGAIN) + calm_after(alert) };
-            let calm_at = self.suspicions.entry(alert.clone()).or_insert(unseen).calm_at;
-            if at.now >= calm_at && (at.leads || alert.rule == SITE_DOWN) {
+            let unseen = AlertObservation {
+                wrong_since: None,
+                resolves_at: at.now.max(FOUND_AGAIN) + resolve_delay(alert),
+            };
+            let resolves_at = self.observations.entry(alert.clone()).or_insert(unseen).resolves_at;
+            if at.now >= resolves_at && (at.leads || alert.rule == SITE_DOWN) {
                 episode.ended_ms = Some(at.now_ms);
             }
         }
     }
 
-    fn forget_old(&mut self, at: &Surroundings<'_>) {
+    fn forget_old(&mut self, at: &AlertInputs<'_>) {
         let mut ends: Vec<u64> = self.episodes.values().filter_map(|episode| episode.ended_ms).collect();
         ends.sort_unstable();
         let too_many = ends.iter().rev().nth(ENDED_MAX).copied().unwrap_or(0);
         let too_old = at.now_ms.saturating_sub(DAY.as_millis() as u64).max(too_many);
         self.episodes.retain(|_, episode| episode.ended_ms.is_none_or(|ended| ended >= too_old));
-        let mut suspicions = std::mem::take(&mut self.suspicions);
-        suspicions.retain(|alert, suspicion| at.now < suspicion.calm_at || self.is_open(alert));
-        self.suspicions = suspicions;
+        let mut observations = std::mem::take(&mut self.observations);
+        observations.retain(|alert, observation| at.now < observation.resolves_at || self.is_open(alert));
+        self.observations = observations;
     }
 
     /// Updates the pending notifications. A newly configured receiver is notified of open episodes, but not
     /// of resolved ones.
-    fn note_what_is_owed(&mut self, at: &Surroundings<'_>) {
-        let before = std::mem::take(&mut self.owed);
+    fn update_pending(&mut self, at: &AlertInputs<'_>) {
+        let before = std::mem::take(&mut self.pending_since);
         for episode in self.episodes.values_mut() {
             for receiver in at.receivers {
                 if episode.ended_ms.is_none() {
-                    episode.told.entry(*receiver).or_insert(ToldSoFar::Nothing);
+                    episode.told.entry(*receiver).or_insert(NotifiedState::Nothing);
                 }
                 if episode.told.get(receiver).is_some_and(|told| *told < episode.to_tell()) {
                     let key = (episode.alert.clone(), *receiver, episode.to_tell());
                     let since = before.get(&key).copied().unwrap_or(at.now);
-                    self.owed.insert(key, since);
+                    self.pending_since.insert(key, since);
                 }
             }
         }
     }
 }
 
-fn calm_after(alert: &Alert) -> Duration {
-    if alert.rule == SITES_DIFFER { DAY } else { CALM }
+fn resolve_delay(alert: &Alert) -> Duration {
+    if alert.rule == SITES_DIFFER { DAY } else { RESOLVE_AFTER }
 }
 
 #[cfg(test)]

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 use weft_actors::status::StatusReport;
-use weft_core::stop::StopCode;
-use weft_core::time::Micros;
+use weft_core::common::stop::StopCode;
+use weft_core::common::time::Micros;
 
 use super::causes::stop_codes;
 use super::episodes::Episode;

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use weft_core::lines::plain;
+use weft_core::common::terminal_text::plain;
 
 const FILE: &str = include_str!("../../grafana/alerts.yml");
 

@@ -28,24 +28,24 @@ const ANSWER_BYTES_MAX: usize = 16 << 10;
 /// Why a message was not delivered. The caller retries it.
 #[derive(Debug, thiserror::Error)]
 #[error("{place} did not accept the message: {cause}")]
-pub struct NotTaken {
+pub struct DeliveryError {
     place: String,
     cause: String,
 }
 
 /// Sends messages to the receivers of one configuration.
-pub struct Courier {
+pub struct AlertSender {
     receivers: AlertReceivers,
     http: Client,
     smtp: Option<SmtpTransport>,
 }
 
-impl Courier {
+impl AlertSender {
     /// Returns `None` if the configuration has no `[alerts]` section. No connection is made yet.
     ///
     /// # Errors
     /// An environment variable is not set, or a file is invalid.
-    pub fn open(deployment: &Deployment) -> Result<Option<Courier>, ConfigProblem> {
+    pub fn open(deployment: &Deployment) -> Result<Option<AlertSender>, ConfigProblem> {
         let Some(options) = &deployment.alerts else { return Ok(None) };
         let receivers = options.receivers(&deployment.file, &process_environment)?;
         let authorities = receivers.ca.as_ref().map(pem::certificates).transpose()?.unwrap_or_default();
@@ -54,7 +54,7 @@ impl Courier {
             receivers.ca.as_ref().map_or_else(|| Ok(RootCertStore::empty()), pem::authorities)?;
         let http = webhook_client(private_cas).timeout(ANSWER_MAX);
         let smtp = receivers.email.as_ref().map(|relay| transport(relay, &receivers, authorities));
-        Ok(Some(Courier { smtp: smtp.transpose()?, http: http.build().map_err(unfit)?, receivers }))
+        Ok(Some(AlertSender { smtp: smtp.transpose()?, http: http.build().map_err(unfit)?, receivers }))
     }
 
     /// Returns the kinds of receivers that are configured.
@@ -86,7 +86,7 @@ impl Courier {
     ///
     /// # Errors
     /// The receiver is unreachable, or rejects the message.
-    pub async fn send(&self, to: &Addressee, message: &AlertMessage) -> Result<(), NotTaken> {
+    pub async fn send(&self, to: &Addressee, message: &AlertMessage) -> Result<(), DeliveryError> {
         match (to, &self.receivers.webhook, self.receivers.email.as_ref().zip(self.smtp.clone())) {
             (Addressee::Webhook, Some(url), _) => self.post(url.reveal(), message).await,
             (Addressee::Email(to), _, Some((relay, smtp))) => mail(relay, smtp, to, message).await,
@@ -94,7 +94,7 @@ impl Courier {
         }
     }
 
-    async fn post(&self, url: &Url, message: &AlertMessage) -> Result<(), NotTaken> {
+    async fn post(&self, url: &Url, message: &AlertMessage) -> Result<(), DeliveryError> {
         let AlertReceivers { format, secret, .. } = &self.receivers;
         let secret = secret.as_ref().map(|secret| secret.reveal().as_str());
         let (url, body) = format.request(url, secret, message, now_ms());
@@ -107,14 +107,14 @@ impl Courier {
             start.extend_from_slice(&chunk);
         }
         let refusal = format.refusal(&url, answer.status(), &String::from_utf8_lossy(&start));
-        refusal.map_or(Ok(()), |cause| Err(not_taken(&url, cause)))
+        refusal.map_or(Ok(()), |cause| Err(delivery_error(&url, cause)))
     }
 
     /// Requests the heartbeat URL, if one is configured.
     ///
     /// # Errors
     /// It is unreachable, or returns an error.
-    pub async fn beat(&self) -> Result<(), NotTaken> {
+    pub async fn beat(&self) -> Result<(), DeliveryError> {
         let Some(url) = &self.receivers.heartbeat else { return Ok(()) };
         let url = url.reveal();
         let status =
@@ -122,7 +122,7 @@ impl Courier {
         if status.is_success() {
             Ok(())
         } else {
-            Err(not_taken(url, format!("it returned HTTP status {status}")))
+            Err(delivery_error(url, format!("it returned HTTP status {status}")))
         }
     }
 }
@@ -158,12 +158,12 @@ pub fn now_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
 }
 
-fn not_taken(url: &Url, cause: String) -> NotTaken {
-    NotTaken { place: url.origin().ascii_serialization(), cause }
+fn delivery_error(url: &Url, cause: String) -> DeliveryError {
+    DeliveryError { place: url.origin().ascii_serialization(), cause }
 }
 
-fn unanswered(url: &Url, error: reqwest::Error) -> NotTaken {
-    not_taken(
+fn unanswered(url: &Url, error: reqwest::Error) -> DeliveryError {
+    delivery_error(
         url,
         if error.is_timeout() {
             "the request timed out".to_owned()
@@ -179,9 +179,11 @@ async fn mail(
     smtp: SmtpTransport,
     to: &str,
     message: &AlertMessage,
-) -> Result<(), NotTaken> {
-    let failed =
-        |cause: String| NotTaken { place: format!("the mail relay {}:{}", relay.host, relay.port), cause };
+) -> Result<(), DeliveryError> {
+    let failed = |cause: String| DeliveryError {
+        place: format!("the mail relay {}:{}", relay.host, relay.port),
+        cause,
+    };
     let id = format!("<{:032x}@{}>", rand::random::<u128>(), relay.from.email.domain());
     let head = Message::builder().from(relay.from.clone()).subject(&message.subject).message_id(Some(id));
     let head = relay.to.iter().cloned().fold(head, |head, to| head.to(to)).header(ContentType::TEXT_PLAIN);
@@ -236,14 +238,14 @@ mod tests {
             listener.local_addr().expect("it is bound")
         );
         let deployment = Deployment::parse(&directory.path().join("weft.toml"), &text).expect("accepted");
-        let courier = Courier::open(&deployment).expect("sound").expect("set");
+        let alert_sender = AlertSender::open(&deployment).expect("sound").expect("set");
         let (to, message) = (Addressee::Email("b@example.com".to_owned()), AlertMessage::test("shop", 0));
         let (ok, may_log_in) = ("250 ok\r\n", "250-relay\r\n250 AUTH PLAIN\r\n");
 
         let without = async {
             talk(listener.accept().await.expect("called").0, &["220 relay\r\n", may_log_in, ok]).await
         };
-        let (sent, heard) = tokio::join!(courier.send(&to, &message), without);
+        let (sent, heard) = tokio::join!(alert_sender.send(&to, &message), without);
         assert!(sent.is_err() && !heard.contains("AUTH"), "{heard}");
 
         let with = async {
@@ -252,7 +254,7 @@ mod tests {
             let stream = TlsAcceptor::from(Arc::new(tls)).accept(stream).await.expect("it is trusted");
             talk(stream, &["", may_log_in, "235 ok\r\n", ok, ok, "354 go on\r\n", ok, "221 bye\r\n"]).await
         };
-        let (sent, heard) = tokio::join!(courier.send(&to, &message), with);
+        let (sent, heard) = tokio::join!(alert_sender.send(&to, &message), with);
         assert!(sent.is_ok() && heard.contains("AUTH PLAIN AHUAcA=="), "{sent:?} {heard}");
     }
 }

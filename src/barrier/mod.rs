@@ -21,9 +21,9 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, join_all, try_join_all};
 use tokio::time::{Instant, sleep, sleep_until};
 use weft_actors::arrival::{ArrivalProbe, arrival};
-use weft_actors::board::Board;
-use weft_core::instance::DirectionName;
-use weft_core::scn::Scn;
+use weft_actors::shared_cell::SharedCell;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::scn::Scn;
 
 use request::{BarrierReply, BarrierRequest, BarrierSites, SeenCommits};
 pub use route::Route;
@@ -46,12 +46,12 @@ pub struct MissingCommit;
 pub struct Barrier<'a> {
     sites: &'a dyn BarrierSites,
     /// Why the barrier is waiting, by instance or direction.
-    obstacles: Board<BTreeMap<String, String>>,
+    obstacles: SharedCell<BTreeMap<String, String>>,
 }
 
 impl<'a> Barrier<'a> {
     pub fn new(sites: &'a dyn BarrierSites) -> Barrier<'a> {
-        Barrier { sites, obstacles: Board::default() }
+        Barrier { sites, obstacles: SharedCell::default() }
     }
 
     /// Returns sentences that say what the barrier is waiting for, or was waiting for when its future was

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use weft_core::feed::position::FeedPosition;
-use weft_core::scn::Scn;
+use weft_core::common::scn::Scn;
+use weft_core::outputs::feed::position::FeedPosition;
 
 /// Sends a barrier's requests to the serving nodes.
 pub trait BarrierSites: Send + Sync {

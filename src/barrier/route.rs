@@ -1,7 +1,7 @@
 //! Finds the paths of directions over which one instance's changes reach another, including paths through
 //! relays.
 
-use weft_core::instance::DirectionName;
+use weft_core::common::instance::DirectionName;
 
 use crate::config::Deployment;
 

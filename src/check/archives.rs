@@ -2,7 +2,7 @@
 //! server's clients.
 
 use weft_mysql::connect::Endpoint;
-use weft_mysql::serve::{BinlogRight, rights_at};
+use weft_mysql::serve::{BinlogPrivilege, privileges_at};
 
 use super::facts::InstanceFacts;
 use super::finding::Finding;
@@ -53,9 +53,10 @@ pub(super) async fn accounts(instance: &Instance) -> Result<Vec<Finding>, Config
         for server in instance.servers()?.iter().map(ServerAccess::endpoint) {
             let (address, account) = (server.address(), format!("'{}'@'%'", user.replace('\'', "''")));
             let (what, fix) =
-                match rights_at(&Endpoint { user: user.clone(), password: password.clone(), ..server }).await
+                match privileges_at(&Endpoint { user: user.clone(), password: password.clone(), ..server })
+                    .await
                 {
-                    Ok(Some(rights)) if !rights.contains(&BinlogRight::Dump) => (
+                    Ok(Some(rights)) if !rights.contains(&BinlogPrivilege::Dump) => (
                         format!(
                             "user {user} is not allowed to read the binlog of {address}, so Weft's binlog \
                          server will reject this user too"

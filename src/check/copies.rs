@@ -13,16 +13,16 @@ use tokio::time::Instant;
 use weft_actors::copier::report::PlannedTable;
 use weft_actors::copier::sites::{CopyRequest, CopySites, TableQuestion, other_release};
 use weft_actors::node::fill::CopyError;
-use weft_core::instance::DirectionName;
-use weft_core::tables::{TableFilter, TableName};
+use weft_core::common::instance::DirectionName;
+use weft_core::common::tables::{TableFilter, TableName};
 use weft_mysql::apply::table_session::TableSession;
 
 use super::finding::Finding;
 use crate::config::Deployment;
 use crate::copy::plan::CopyPlanner;
-use crate::copy::questions::answer_question;
 use crate::copy::route::CopyRoute;
 use crate::copy::surplus::preview;
+use crate::copy::table_requests::run_table_request;
 use crate::verify::pairs::primary_of;
 use crate::verify::session::{ReadStatement, Reader};
 use relay::QueryRelay;
@@ -34,7 +34,7 @@ const APPLY_COUNTS_FOR: Duration = Duration::from_secs(4);
 
 /// A request that the plan of a copy makes to an instance. Each variant names the type of its reply.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub enum PlanQuestion {
+pub enum PlanRequest {
     /// Returns a `TableFilter` of the tables that the direction has already planned.
     Planned(DirectionName),
     /// Runs the request on these tables. Its reply type depends on the request.
@@ -48,7 +48,7 @@ pub trait CheckedSites: Send + Sync {
     fn question<'a>(
         &'a self,
         instance: &'a str,
-        question: PlanQuestion,
+        question: PlanRequest,
     ) -> BoxFuture<'a, Result<Value, CopyError>>;
 
     /// How long a preview may count rows.
@@ -68,18 +68,18 @@ impl CheckedSites for DirectSites<'_> {
     fn question<'a>(
         &'a self,
         instance: &'a str,
-        question: PlanQuestion,
+        question: PlanRequest,
     ) -> BoxFuture<'a, Result<Value, CopyError>> {
         async move {
             let primary = primary_of(&self.0.instances[instance]).await;
             let primary = primary.map_err(|error| CopyError::Interrupted(error.to_string()))?;
             let open = || TableSession::open(primary.clone(), instance);
             match question {
-                PlanQuestion::Planned(direction) => Ok(json!(open().await?.jobs(&direction).await?.planned)),
-                PlanQuestion::Tables(tables, question) => {
-                    answer_question(&question, &mut open().await?, &tables, &[]).await
+                PlanRequest::Planned(direction) => Ok(json!(open().await?.jobs(&direction).await?.planned)),
+                PlanRequest::Tables(tables, question) => {
+                    run_table_request(&question, &mut open().await?, &tables, &[]).await
                 }
-                PlanQuestion::Read(statement) => {
+                PlanRequest::Read(statement) => {
                     let mut reader = Reader::open(&primary).await.map_err(CopyError::Interrupted)?;
                     Ok(json!(reader.run(&statement).await.map_err(CopyError::Interrupted)?))
                 }
@@ -90,16 +90,16 @@ impl CheckedSites for DirectSites<'_> {
 }
 
 /// Plans copies without running them.
-struct Rehearsal<'a>(&'a dyn CheckedSites);
+struct DryRunPlanner<'a>(&'a dyn CheckedSites);
 
-impl Rehearsal<'_> {
+impl DryRunPlanner<'_> {
     /// The tables that are copied, and the helper tables that are not.
     async fn plan(
         &self,
         route: CopyRoute<'_>,
         deadline: Instant,
     ) -> Result<(Vec<PlannedTable>, Vec<TableName>), CopyError> {
-        let planned = self.0.question(&route.direction.to, PlanQuestion::Planned(route.name())).await?;
+        let planned = self.0.question(&route.direction.to, PlanRequest::Planned(route.name())).await?;
         let planned = TableFilter::deserialize(planned).map_err(|_| other_release())?;
         let planner = CopyPlanner { route, sites: self };
         let helpers = planner.source_tables(planned.clone()).await?.helpers;
@@ -114,7 +114,7 @@ impl Rehearsal<'_> {
     }
 }
 
-impl CopySites for Rehearsal<'_> {
+impl CopySites for DryRunPlanner<'_> {
     fn answer<'a>(
         &'a self,
         instance: &'a str,
@@ -123,7 +123,7 @@ impl CopySites for Rehearsal<'_> {
         let CopyRequest::Look { tables, question, .. } = request else {
             unreachable!("the plan of a start only looks")
         };
-        self.0.question(instance, PlanQuestion::Tables(tables, question))
+        self.0.question(instance, PlanRequest::Tables(tables, question))
     }
 }
 
@@ -170,7 +170,7 @@ pub(super) async fn look(
                 "{table} is a helper table of gh-ost or pt-online-schema-change, and will not be copied"
             ))
         };
-        let found = match Rehearsal(sites).plan(route, deadline).await {
+        let found = match DryRunPlanner(sites).plan(route, deadline).await {
             Ok((tables, helpers)) => {
                 tables.iter().map(of_table).chain(helpers.iter().map(of_helper)).collect()
             }

@@ -6,16 +6,16 @@ use std::ops::{Deref, DerefMut};
 use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
-use weft_core::binlog::read_only::ReadOnlyRole;
-use weft_core::cascade::CascadeKey;
-use weft_core::tables::{NameCase, TableFilter, TableName};
+use weft_core::capture::binlog::read_only::ReadOnlyRole;
+use weft_core::common::tables::{NameCase, TableFilter, TableName};
+use weft_core::transport::cascade::CascadeKey;
 use weft_mysql::binlog_filter::BinlogFilters;
 
 use super::hosting::HostingFacts;
 use super::name_index::NameIndex;
 use weft_mysql::cascades::Cascade;
 use weft_mysql::dialect::Dialect;
-use weft_mysql::foreign::NoCommonKey;
+use weft_mysql::foreign_keys::NoCommonKey;
 use weft_mysql::grants::Grants;
 
 /// The facts of one instance. Anything that the account may not see is absent.

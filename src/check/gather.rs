@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures::future::join_all;
 use mysql_async::{Error, Row};
-use weft_core::tables::TableFilter;
+use weft_core::common::tables::TableFilter;
 use weft_mysql::binlog_filter::BinlogFilters;
 
 use super::facts::{InstanceFacts, NativeSource};
@@ -14,7 +14,7 @@ use super::hosting::HostingFacts;
 use super::tables;
 use crate::cause::root_cause;
 use crate::config::{Secret, ServerAccess};
-use weft_mysql::ask::Ask;
+use weft_mysql::checked_query::CheckedQuery;
 use weft_mysql::conn::Conn;
 use weft_mysql::connect::{ApplyAccount, ConnectError, SessionRole, connect, connect_to_examine};
 use weft_mysql::fence::read_only_role;
@@ -69,9 +69,9 @@ async fn open(instance: &str, server: &ServerAccess, login: CheckedAccount) -> R
     match connect_to_examine(&endpoint).await {
         Ok(conn) => Ok(conn),
         Err(ConnectError::Unreachable { cause, .. }) => Err(unreachable(instance, server, &cause)),
-        Err(ConnectError::Busy { address, cause, relief }) => {
+        Err(ConnectError::Busy { address, cause, advice }) => {
             let what = format!("the server {address} is not accepting connections at the moment: {cause}");
-            Err(Finding::error("no-session", instance, what, relief))
+            Err(Finding::error("no-session", instance, what, advice))
         }
         Err(ConnectError::AccessDenied { address, .. } | ConnectError::Refused { address, .. })
             if is_binlog_server(&endpoint).await =>
@@ -86,9 +86,9 @@ async fn open(instance: &str, server: &ServerAccess, login: CheckedAccount) -> R
             ))
         }
         Err(ConnectError::AccessDenied { cause, .. }) => Err(access_denied(instance, server, login, &cause)),
-        Err(ConnectError::ShutOut { address, user, cause, relief }) => {
+        Err(ConnectError::ShutOut { address, user, cause, advice }) => {
             let what = format!("the server {address} rejected the login of user {user}: {cause}");
-            Err(Finding::error("access-denied", instance, what, relief))
+            Err(Finding::error("access-denied", instance, what, advice))
         }
         Err(ConnectError::Refused { address, cause } | ConnectError::Unfit { address, cause }) => {
             let what = format!("the server {address} refused the connection: {cause}");

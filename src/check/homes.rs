@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use weft_core::catalog::is_same_column;
-use weft_core::home::BucketRule;
-use weft_core::tables::TableName;
+use weft_core::cluster::home::BucketRule;
+use weft_core::common::catalog::is_same_column;
+use weft_core::common::tables::TableName;
 
 use super::facts::{ColumnFacts, InstanceFacts};
 use super::finding::Finding;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use mysql_async::Error;
 use serde::{Deserialize, Serialize};
-use weft_mysql::ask::Ask;
+use weft_mysql::checked_query::CheckedQuery;
 use weft_mysql::conn::Conn;
 use weft_mysql::connect::is_connection_lost;
 use weft_mysql::galera;

@@ -25,17 +25,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
-use weft_core::binlog::read_only::ReadOnlyRole;
-use weft_core::flavour::Flavour;
-use weft_core::tables::TableFilter;
+use weft_core::capture::binlog::read_only::ReadOnlyRole;
+use weft_core::common::flavour::Flavour;
+use weft_core::common::tables::TableFilter;
 
-pub use copies::{CheckedSites, DirectSites, PlanQuestion};
+pub use copies::{CheckedSites, DirectSites, PlanRequest};
 pub use finding::{Finding, Level};
 pub use starts::{refuse_captured_start, refuse_ran_before, started_channels};
 
 use crate::config::{Channel, ConfigError, Deployment, Direction, Instance, ServerAccess};
 use facts::InstanceFacts;
-use probes::{CheckedDirection, Subject};
+use probes::{CheckedDirection, CheckedInstance};
 
 /// The errors that do not keep a node from starting. With these, rows are applied as SQL, the last write
 /// wins, or only the affected channel stops and reports why.
@@ -156,7 +156,7 @@ pub async fn judge(
     let mut findings = probed.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
     findings
         .extend(copies::look(deployment, sites, &findings, |instance| facts.contains_key(instance)).await);
-    findings.extend(starts::too_late(deployment, facts));
+    findings.extend(starts::closes_ring(deployment, facts));
     let sites: BTreeSet<&str> = deployment.nodes.values().map(|node| node.site.as_str()).collect();
     let sites = sites.into_iter().filter(|name| site.is_none_or(|site| site == *name));
     findings.extend(sites.filter_map(|site| sites::even(site, deployment.nodes_of_site(site).count())));
@@ -206,7 +206,7 @@ pub async fn fatal(deployment: &Deployment, instance: &str) -> Result<Vec<Findin
 }
 
 /// The facts of all servers of an instance.
-struct Gathered {
+struct GatheredServers {
     /// The writable server, or the first one if several are writable.
     primary: Option<InstanceFacts>,
     /// The others.
@@ -218,11 +218,11 @@ async fn gather_all(
     deployment: &Deployment,
     instance: &Instance,
     servers: &[ServerAccess],
-) -> Result<Gathered, ConfigError> {
+) -> Result<GatheredServers, ConfigError> {
     let (apply, instance) = (deployment.apply_account(instance)?, instance.name.as_str());
     let filters = filters_of(deployment, instance);
     let looking = servers.iter().map(|server| gather::gather(instance, server, apply.as_ref(), &filters));
-    let mut gathered = Gathered { primary: None, standbys: Vec::new(), unreachable: Vec::new() };
+    let mut gathered = GatheredServers { primary: None, standbys: Vec::new(), unreachable: Vec::new() };
     for looked in join_all(looking).await {
         match looked {
             Ok(facts) => gathered.standbys.push(facts),
@@ -263,11 +263,15 @@ fn of_instance(deployment: &Deployment, instance: &Instance, facts: &InstanceFac
     probes::instance(&subject(deployment, instance, facts))
 }
 
-fn subject<'a>(deployment: &'a Deployment, instance: &'a Instance, facts: &'a InstanceFacts) -> Subject<'a> {
+fn subject<'a>(
+    deployment: &'a Deployment,
+    instance: &'a Instance,
+    facts: &'a InstanceFacts,
+) -> CheckedInstance<'a> {
     let touches = |channel: &&Channel| {
         channel.directions.iter().any(|way| way.from == instance.name || way.to == instance.name)
     };
-    Subject {
+    CheckedInstance {
         facts,
         is_source: deployment.is_source(&instance.name),
         is_target: deployment.is_target(&instance.name),

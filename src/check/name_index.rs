@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use weft_core::tables::{TableFilter, TableName};
+use weft_core::common::tables::{TableFilter, TableName};
 
 /// Indexes into a list of tables, sorted by case-folded name.
 #[derive(Debug, Clone, Default)]
@@ -47,7 +47,7 @@ fn folded(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use weft_core::tables::NameCase;
+    use weft_core::common::tables::NameCase;
 
     use super::*;
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use weft_actors::ports::{SourceError, SourceReader};
-use weft_core::binlog::begin::StartAt;
+use weft_core::capture::binlog::start_position::StartAt;
 
 use super::facts::InstanceFacts;
 use super::finding::{Finding, Level};
@@ -126,7 +126,10 @@ fn captured_beyond(instance: &str, start: &StartAt) -> String {
 
 /// Reports a new channel that must not start while other channels for its tables are running. A channel is
 /// new if its source has started other channels, but not this one.
-pub(super) fn too_late(deployment: &Deployment, facts: &BTreeMap<String, InstanceFacts>) -> Option<Finding> {
+pub(super) fn closes_ring(
+    deployment: &Deployment,
+    facts: &BTreeMap<String, InstanceFacts>,
+) -> Option<Finding> {
     let is_new = |channel: &Channel| {
         let begun =
             channel.directions.iter().filter_map(|direction| Some(&facts.get(&direction.from)?.begun));

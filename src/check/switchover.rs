@@ -1,6 +1,6 @@
 //! Checks the privileges that `weft switchover` needs at the instances of two-way channels.
 
-use weft_core::binlog::read_only::ReadOnlyRole;
+use weft_core::capture::binlog::read_only::ReadOnlyRole;
 use weft_mysql::switchover::missing_grants;
 
 use super::facts::InstanceFacts;

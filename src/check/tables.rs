@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use mysql_async::Error;
-use weft_core::tables::{TableFilter, TableName};
-use weft_mysql::ask::Ask;
+use weft_core::common::tables::{TableFilter, TableName};
 use weft_mysql::cascades::{self, Cascade};
+use weft_mysql::checked_query::CheckedQuery;
 use weft_mysql::collation::{self, CollationIds};
 use weft_mysql::conn::Conn;
 use weft_mysql::definition::create_table::forbids_overlaps;
@@ -14,8 +14,8 @@ use weft_mysql::definition::{
     Aspect, ColumnDefinition, Definitions, KeyDefinition, KeyPart, Reference, Scope, TableDefinition,
     TableStorage, transactional_engines,
 };
-use weft_mysql::foreign::{as_parent, parent_key};
-use weft_mysql::names::name_case;
+use weft_mysql::foreign_keys::{as_parent, parent_key};
+use weft_mysql::table_name_case::name_case;
 
 use super::facts::{Collation, ColumnFacts, KeyColumnFacts, TableFacts, Unordered};
 use super::name_index::NameIndex;

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::facts::InstanceFacts;
 use super::finding::Finding;
 use crate::config::Deployment;
+use crate::phrases::counted;
 use crate::repair::scope::TableScope;
-use crate::words::counted;
 
 /// Tables that are named; the rest is counted.
 const NAMED_MAX: usize = 3;

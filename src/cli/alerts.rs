@@ -1,12 +1,12 @@
 //! Implements `weft alerts test`, which sends a test alert from this machine to each configured receiver.
 
 use futures::future::join_all;
-use weft_core::lines::Lines;
+use weft_core::common::terminal_text::Lines;
 
 use super::args::{AlertsArgs, AlertsVerbArgs};
 use super::out;
 use crate::alerts::message::AlertMessage;
-use crate::alerts::send::{Courier, now_ms};
+use crate::alerts::send::{AlertSender, now_ms};
 use crate::config::{ConfigError, Deployment};
 use crate::error::Failure;
 
@@ -14,9 +14,9 @@ use crate::error::Failure;
 /// that a node is up.
 pub async fn run(AlertsArgs { verb: AlertsVerbArgs::Test(args) }: &AlertsArgs) -> Result<u8, Failure> {
     let deployment = Deployment::load(&args.config)?;
-    let courier = Courier::open(&deployment)
+    let alert_sender = AlertSender::open(&deployment)
         .map_err(|problem| ConfigError { file: deployment.file.clone(), problem })?;
-    let Some(courier) = courier.filter(|courier| !courier.receivers().is_empty()) else {
+    let Some(alert_sender) = alert_sender.filter(|alert_sender| !alert_sender.receivers().is_empty()) else {
         return Err(Failure::Usage(format!(
             "{} does not configure any receiver for alerts. Set alerts.webhook, or add an [alerts.email] \
              section",
@@ -25,8 +25,8 @@ pub async fn run(AlertsArgs { verb: AlertsVerbArgs::Test(args) }: &AlertsArgs) -
     };
     let message = AlertMessage::test(&deployment.cluster, now_ms());
     let addressees =
-        Vec::from_iter(courier.receivers().into_iter().flat_map(|kind| courier.addressees(kind)));
-    let outcomes = join_all(addressees.iter().map(|to| courier.send(to, &message))).await;
+        Vec::from_iter(alert_sender.receivers().into_iter().flat_map(|kind| alert_sender.addressees(kind)));
+    let outcomes = join_all(addressees.iter().map(|to| alert_sender.send(to, &message))).await;
     let mut text = Lines::default();
     for (to, outcome) in addressees.iter().zip(&outcomes) {
         match outcome {

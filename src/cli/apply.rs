@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use reqwest::RequestBuilder;
-use weft_core::lines::Lines;
+use weft_core::common::terminal_text::Lines;
 
 use super::args::ApplyArgs;
 use super::client::AdminClient;

@@ -32,18 +32,18 @@ pub use channel::{
 pub use conflicts::{ConflictsArgs, ConflictsVerbArgs, ListConflictsArgs};
 pub use copy::{CopyArgs, CopyVerbArgs, StartCopyArgs};
 pub use feed::{FeedArgs, FeedVerbArgs, OneFeedArgs, ReadFeedArgs};
-pub use held::{HeldArgs, HeldVerbArgs, ListHeldArgs, PassHeldArgs, WayOutArgs};
+pub use held::{HeldArgs, HeldVerbArgs, ListHeldArgs, PassHeldArgs, SkipHeldArgs};
 pub use home::{HomeArgs, HomeVerbArgs, MisroutedArgs, MoveHomeArgs, ShowHomeArgs};
 pub use instance::{BinlogArgs, InstanceArgs, InstanceVerbArgs, SchemaArgs, ShowInstanceArgs, SwitchArgs};
 pub use migrate::MigrateArgs;
 pub use node::{NodeArgs, NodeVerbArgs, RunNodeArgs};
 pub use switchover::SwitchoverArgs;
-pub use verify::{RepairArgs, StartVerifyArgs, VerifyArgs, VerifyHereArgs, VerifyVerbArgs};
+pub use verify::{LocalVerifyArgs, RepairArgs, StartVerifyArgs, VerifyArgs, VerifyVerbArgs};
 pub use wait::WaitArgs;
 
 /// Headings for the options that many commands share. Help lists them after a command's own options.
-const OF_NODE: &str = "Connection options";
-const OF_LOG: &str = "Logging options";
+const CONNECTION_HEADING: &str = "Connection options";
+const LOGGING_HEADING: &str = "Logging options";
 
 /// Keeps MySQL and MariaDB databases in several data centres identical while all of them accept writes.
 #[derive(Debug, Parser)]
@@ -55,10 +55,10 @@ const OF_LOG: &str = "Logging options";
 )]
 pub struct Args {
     /// Log level (error, warn, info, debug, trace) or filter (info,weft::peer=debug)
-    #[arg(long, global = true, env = "WEFT_LOG", value_name = "LEVEL", help_heading = OF_LOG)]
+    #[arg(long, global = true, env = "WEFT_LOG", value_name = "LEVEL", help_heading = LOGGING_HEADING)]
     pub log: Option<String>,
     /// Format of the log lines
-    #[arg(long, global = true, value_enum, default_value_t = LogFormat::Human, value_name = "FORMAT", help_heading = OF_LOG)]
+    #[arg(long, global = true, value_enum, default_value_t = LogFormat::Human, value_name = "FORMAT", help_heading = LOGGING_HEADING)]
     pub log_format: LogFormat,
     #[command(subcommand)]
     pub command: Command,
@@ -150,7 +150,7 @@ pub struct CheckArgs {
 #[derive(Debug, Clone, clap::Args)]
 pub struct AdminArgs {
     /// Admin address of a node
-    #[arg(long, value_name = "URL", env = "WEFT_ADMIN", default_value = "http://127.0.0.1:7480", help_heading = OF_NODE)]
+    #[arg(long, value_name = "URL", env = "WEFT_ADMIN", default_value = "http://127.0.0.1:7480", help_heading = CONNECTION_HEADING)]
     pub admin: String,
     #[command(flatten)]
     pub credentials: Credentials,
@@ -160,22 +160,22 @@ pub struct AdminArgs {
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Credentials {
     /// File that contains the access token; by default, the token is read from WEFT_TOKEN
-    #[arg(long, value_name = "FILE", help_heading = OF_NODE)]
+    #[arg(long, value_name = "FILE", help_heading = CONNECTION_HEADING)]
     pub token_file: Option<PathBuf>,
     /// PEM file with a client certificate, to use instead of a token
-    #[arg(long, value_name = "FILE", env = "WEFT_CERT_FILE", help_heading = OF_NODE)]
+    #[arg(long, value_name = "FILE", env = "WEFT_CERT_FILE", help_heading = CONNECTION_HEADING)]
     pub cert_file: Option<PathBuf>,
     /// PEM file with the private key of the client certificate
-    #[arg(long, value_name = "FILE", env = "WEFT_KEY_FILE", help_heading = OF_NODE)]
+    #[arg(long, value_name = "FILE", env = "WEFT_KEY_FILE", help_heading = CONNECTION_HEADING)]
     pub key_file: Option<PathBuf>,
     /// PEM file with the CA that signed the node's certificate; by default, the public CAs are trusted
-    #[arg(long, value_name = "FILE", env = "WEFT_CA_FILE", help_heading = OF_NODE)]
+    #[arg(long, value_name = "FILE", env = "WEFT_CA_FILE", help_heading = CONNECTION_HEADING)]
     pub ca_file: Option<PathBuf>,
 }
 
 /// Options of the commands that show something.
 #[derive(Debug, Clone, clap::Args)]
-pub struct LookArgs {
+pub struct CommonArgs {
     /// Print the result as JSON
     #[arg(long)]
     pub json: bool,

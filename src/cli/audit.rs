@@ -1,6 +1,6 @@
 //! Implements `weft audit`, which fetches the audit log from a node and prints it.
 
-use weft_core::lines::Lines;
+use weft_core::common::terminal_text::Lines;
 
 use super::args::AuditArgs;
 use super::client::AdminClient;
@@ -12,7 +12,7 @@ use crate::error::Failure;
 pub async fn run(args: &AuditArgs) -> Result<u8, Failure> {
     let client = AdminClient::new(&args.admin)?;
     let entries: Vec<AuditEntry> = client.ask(client.get(&format!("/v1/audit?limit={}", args.limit))).await?;
-    out::answer(&entries, args.json, |entries| render(entries))?;
+    out::reply(&entries, args.json, |entries| render(entries))?;
     Ok(0)
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 use weft_actors::status::archive::{ArchiveStatus, ReplicaStatus};
-use weft_core::lines::Lines;
+use weft_core::common::terminal_text::Lines;
 
 use super::args::{BinlogArgs, ShowInstanceArgs};
 use super::client::AdminClient;
@@ -21,11 +21,11 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 const REPLICA_HEADS: [&str; 9] =
     ["CLIENT", "SERVER ID", "USER", "NODE", "MODE", "SENT UP TO", "ORIGINAL POSITION", "BEHIND", "LAG"];
 
-pub async fn replicas(ShowInstanceArgs { name, look }: &ShowInstanceArgs) -> Result<u8, Failure> {
+pub async fn replicas(ShowInstanceArgs { name, common }: &ShowInstanceArgs) -> Result<u8, Failure> {
     check_instance(name)?;
-    let client = AdminClient::new(&look.admin)?;
+    let client = AdminClient::new(&common.admin)?;
     let all: Vec<ArchiveStatus> = client.ask(client.get(&format!("/v1/instances/{name}/replicas"))).await?;
-    out::answer(&all, look.json, |all| {
+    out::reply(&all, common.json, |all| {
         let mut text = Lines::default();
         archives(&mut text, all);
         text.gap();
@@ -98,12 +98,12 @@ fn replica(node: &str, one: &ReplicaStatus) -> Vec<String> {
     ]
 }
 
-pub async fn binlog(BinlogArgs { name, file, until, look }: &BinlogArgs) -> Result<u8, Failure> {
+pub async fn binlog(BinlogArgs { name, file, until, common }: &BinlogArgs) -> Result<u8, Failure> {
     check_instance(name)?;
-    let (client, path) = (AdminClient::new(&look.admin)?, format!("/v1/instances/{name}/binlogs"));
+    let (client, path) = (AdminClient::new(&common.admin)?, format!("/v1/instances/{name}/binlogs"));
     let Some(file) = file else {
         let all: Vec<BinlogFile> = client.ask(client.get(&path)).await?;
-        return out::answer(&all, look.json, |all| files(all)).map(|()| 0);
+        return out::reply(&all, common.json, |all| files(all)).map(|()| 0);
     };
     if std::io::stdout().is_terminal() {
         return Err(Failure::Usage(format!(
@@ -122,12 +122,12 @@ pub async fn binlog(BinlogArgs { name, file, until, look }: &BinlogArgs) -> Resu
             client.base()
         ))
     };
-    let mut answer = timeout(SILENCE_MAX, client.granted(request)).await.map_err(|_| broke())??;
+    let mut reply = timeout(SILENCE_MAX, client.send_checked(request)).await.map_err(|_| broke())??;
     let unwritten = |error| {
         Failure::Failed(format!("cannot write to standard output: {error}; the output is incomplete"))
     };
     while let Some(piece) =
-        timeout(SILENCE_MAX, answer.chunk()).await.map_err(|_| broke())?.map_err(|_| broke())?
+        timeout(SILENCE_MAX, reply.chunk()).await.map_err(|_| broke())?.map_err(|_| broke())?
     {
         std::io::stdout().write_all(&piece).map_err(unwritten)?;
     }

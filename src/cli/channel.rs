@@ -5,11 +5,11 @@ use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
 
-use weft_core::lines::Lines;
+use weft_core::common::terminal_text::Lines;
 
 use super::apply::{accepting, change};
 use super::args::{
-    ChannelArgs, ChannelVerbArgs, DirectionArgs, LookArgs, PutChannelArgs, RemoveChannelArgs, ResumeArgs,
+    ChannelArgs, ChannelVerbArgs, CommonArgs, DirectionArgs, PutChannelArgs, RemoveChannelArgs, ResumeArgs,
     RewindArgs, ShowChannelArgs, SkipArgs,
 };
 use super::client::AdminClient;
@@ -23,7 +23,7 @@ const COMMAND_MAX: Duration = Duration::from_secs(30);
 
 pub async fn run(args: &ChannelArgs) -> Result<u8, Failure> {
     match &args.verb {
-        ChannelVerbArgs::List(look) => list(look).await,
+        ChannelVerbArgs::List(common) => list(common).await,
         ChannelVerbArgs::Show(args) => show(args).await,
         ChannelVerbArgs::Put(args) => put(args).await,
         ChannelVerbArgs::Remove(args) => remove(args).await,
@@ -48,10 +48,10 @@ pub async fn run(args: &ChannelArgs) -> Result<u8, Failure> {
     }
 }
 
-async fn list(look: &LookArgs) -> Result<u8, Failure> {
-    let client = AdminClient::new(&look.admin)?;
+async fn list(common: &CommonArgs) -> Result<u8, Failure> {
+    let client = AdminClient::new(&common.admin)?;
     let channels: Vec<ChannelView> = client.ask(client.get("/v1/channels")).await?;
-    out::answer(&channels, look.json, |channels| {
+    out::reply(&channels, common.json, |channels| {
         let directions: Vec<_> = channels.iter().flat_map(|channel| channel.directions.clone()).collect();
         let mut text = Lines::default();
         status::channels(&mut text, &directions);
@@ -66,16 +66,16 @@ async fn list(look: &LookArgs) -> Result<u8, Failure> {
 
 async fn show(args: &ShowChannelArgs) -> Result<u8, Failure> {
     check_name("channel", &args.name)?;
-    let client = AdminClient::new(&args.look.admin)?;
+    let client = AdminClient::new(&args.common.admin)?;
     let channel: ChannelView = client.ask(client.get(&format!("/v1/channels/{}", args.name))).await?;
     let settings = toml::to_string(&channel.settings).map_err(|error| {
         Failure::Failed(format!("cannot print the settings of channel {} as TOML: {error}", args.name))
     })?;
-    if args.toml && !args.look.json {
+    if args.toml && !args.common.json {
         out::raw(&settings)?;
         return Ok(0);
     }
-    out::answer(&channel, args.look.json, |channel| {
+    out::reply(&channel, args.common.json, |channel| {
         let mut text = Lines::default();
         settings.lines().for_each(|line| text.add(line));
         status::channels(&mut text, &channel.directions);
@@ -125,14 +125,19 @@ async fn command(verb: ChannelVerb, direction: &DirectionArgs, body: CommandBody
         && body.until.is_none();
     let to = send(&client, verb, &direction.name, CommandBody { to: direction.to.clone(), ..body }).await?;
     match to.filter(|_| is_for_both) {
-        Some(done) => way_back(&client, verb, &direction.name, &done).await.map(|()| 0),
+        Some(done) => command_other_direction(&client, verb, &direction.name, &done).await.map(|()| 0),
         None => Ok(0),
     }
 }
 
 /// Pauses or resumes the channel's other direction too, if it has one. A node applies a command without a
 /// target to the direction into its own site, so that direction is handled even if the other site is down.
-async fn way_back(client: &AdminClient, verb: ChannelVerb, name: &str, done: &str) -> Result<(), Failure> {
+async fn command_other_direction(
+    client: &AdminClient,
+    verb: ChannelVerb,
+    name: &str,
+    done: &str,
+) -> Result<(), Failure> {
     let channel: ChannelView = client.ask(client.get(&format!("/v1/channels/{name}"))).await?;
     let ends = channel.settings.0.get("between").and_then(serde_json::Value::as_array).into_iter().flatten();
     for to in ends.filter_map(serde_json::Value::as_str).filter(|to| *to != done) {

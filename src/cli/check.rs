@@ -1,7 +1,7 @@
 //! Implements `weft check`, which runs the checks of `crate::check` against the configured databases and
 //! prints the findings.
 
-use weft_core::lines::Lines;
+use weft_core::common::terminal_text::Lines;
 use weft_mysql::schema;
 
 use super::args::CheckArgs;
@@ -9,7 +9,7 @@ use super::out;
 use crate::check::{self, Finding, Level};
 use crate::config::Deployment;
 use crate::error::Failure;
-use crate::words::counted;
+use crate::phrases::counted;
 
 pub async fn run(args: &CheckArgs) -> Result<u8, Failure> {
     let Some(config) = args.config.as_ref().filter(|_| !args.print_schema) else {

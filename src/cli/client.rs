@@ -123,24 +123,24 @@ impl AdminClient {
     /// # Errors
     /// The node is unreachable, or refuses the request. A refusal carries the node's reason.
     pub async fn ask<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T, Failure> {
-        let answer = self.granted(request).await?;
-        let status = answer.status();
-        answer.json().await.map_err(|_| Failure::Failed(self.odd(status)))
+        let reply = self.send_checked(request).await?;
+        let status = reply.status();
+        reply.json().await.map_err(|_| Failure::Failed(self.unexpected_response(status)))
     }
 
     /// Fetches the progress of a job on the node. It retries, because the job continues even if one request
     /// fails.
     pub async fn progress<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
         for _ in 0..ASKED_AGAIN_MAX {
-            if let Ok(answer) = self.ask(self.get(path)).await {
-                return Ok(answer);
+            if let Ok(reply) = self.ask(self.get(path)).await {
+                return Ok(reply);
             }
         }
         self.ask(self.get(path)).await
     }
 
     /// The message for a response that does not look like a node's.
-    pub fn odd(&self, status: StatusCode) -> String {
+    pub fn unexpected_response(&self, status: StatusCode) -> String {
         format!(
             "{} returned an unexpected response ({status}); check that --admin is the admin address of a node",
             self.base
@@ -148,21 +148,21 @@ impl AdminClient {
     }
 
     /// Sends the request; only a success is `Ok`.
-    pub async fn granted(&self, request: RequestBuilder) -> Result<Response, Failure> {
-        let answer = self.send(request).await?;
-        let status = answer.status();
+    pub async fn send_checked(&self, request: RequestBuilder) -> Result<Response, Failure> {
+        let reply = self.send(request).await?;
+        let status = reply.status();
         if !status.is_success() {
-            let reason = match answer.json::<Problem>().await {
+            let reason = match reply.json::<Problem>().await {
                 Ok(problem) => problem.detail,
                 // This status may also come from a proxy, or from a node of an older release.
                 Err(_) if status == StatusCode::PAYLOAD_TOO_LARGE => {
                     format!("{} rejected the request because it is too large ({status})", self.base)
                 }
-                Err(_) => self.odd(status),
+                Err(_) => self.unexpected_response(status),
             };
             return Err(Failure::Failed(reason));
         }
-        Ok(answer)
+        Ok(reply)
     }
 
     pub fn base(&self) -> &str {

@@ -5,37 +5,37 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use tokio::time::sleep;
-use weft_core::lines::Lines;
+use weft_core::common::terminal_text::Lines;
 
-use super::args::{LookArgs, StartVerifyArgs, VerifyVerbArgs};
+use super::args::{CommonArgs, StartVerifyArgs, VerifyVerbArgs};
 use super::client::AdminClient;
 use super::out;
 use super::text::{none, utc};
 use crate::admin::verify::{DifferentKey, Dismissal, Dismissed, Run, RunState, RunTable, TableState};
 use crate::error::Failure;
+use crate::phrases::counted;
 use crate::verify::Verdict;
 use crate::verify::report::next_step;
-use crate::words::counted;
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 pub async fn run(verb: &VerifyVerbArgs) -> Result<u8, Failure> {
     match verb {
         VerifyVerbArgs::Start(args) => start(args).await,
-        VerifyVerbArgs::List(look) => {
-            let client = AdminClient::new(&look.admin)?;
+        VerifyVerbArgs::List(common) => {
+            let client = AdminClient::new(&common.admin)?;
             let runs: Vec<Run> = client.ask(client.get("/v1/verify")).await?;
-            out::answer(&runs, look.json, |runs| render(runs))?;
+            out::reply(&runs, common.json, |runs| render(runs))?;
             Ok(0)
         }
         VerifyVerbArgs::Show(args) => {
-            show(&AdminClient::new(&args.look.admin)?, args.id, args.wait, &args.look).await
+            show(&AdminClient::new(&args.common.admin)?, args.id, args.wait, &args.common).await
         }
         VerifyVerbArgs::Dismiss(args) => {
-            let client = AdminClient::new(&args.look.admin)?;
+            let client = AdminClient::new(&args.common.admin)?;
             let marks = Dismissal { channel: args.channel.clone(), table: args.table.clone() };
             let dismissed: Dismissed = client.ask(client.post("/v1/unverified/dismiss").json(&marks)).await?;
-            out::answer(&dismissed, args.look.json, |Dismissed { marks }| {
+            out::reply(&dismissed, args.common.json, |Dismissed { marks }| {
                 Lines::of(format!(
                     "dismissed {} about unverified or differing tables of channel {}, without comparing them",
                     counted(*marks, "warning"),
@@ -60,15 +60,15 @@ pub(super) struct StartedRun {
 }
 
 async fn start(args: &StartVerifyArgs) -> Result<u8, Failure> {
-    let client = AdminClient::new(&args.look.admin)?;
+    let client = AdminClient::new(&args.common.admin)?;
     let wanted = serde_json::json!({ "channel": args.channel });
     let started = client.ask(client.post("/v1/verify").json(&wanted)).await;
     if args.wait {
         let StartedRun { id } = started.map_err(not_compared)?;
-        return show(&client, id, true, &args.look).await;
+        return show(&client, id, true, &args.common).await;
     }
     let started: StartedRun = started?;
-    out::answer(&started, args.look.json, |StartedRun { id }| {
+    out::reply(&started, args.common.json, |StartedRun { id }| {
         Lines::of(format!(
             "started comparison {id} of {}; to see the result, run weft verify show {id}",
             args.channel
@@ -77,7 +77,7 @@ async fn start(args: &StartVerifyArgs) -> Result<u8, Failure> {
     Ok(0)
 }
 
-async fn show(client: &AdminClient, id: u64, wait: bool, look: &LookArgs) -> Result<u8, Failure> {
+async fn show(client: &AdminClient, id: u64, wait: bool, common: &CommonArgs) -> Result<u8, Failure> {
     let run = loop {
         let run: Run = client.progress(&format!("/v1/verify/{id}")).await.map_err(not_compared)?;
         if !wait || run.state != RunState::Running {
@@ -85,7 +85,7 @@ async fn show(client: &AdminClient, id: u64, wait: bool, look: &LookArgs) -> Res
         }
         sleep(LOOK_EVERY).await;
     };
-    out::answer(&run, look.json, render_one)?;
+    out::reply(&run, common.json, render_one)?;
     let verdict = match run.state {
         RunState::Identical => Verdict::Identical,
         RunState::Different => Verdict::Different,

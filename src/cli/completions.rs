@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{CommandFactory, FromArgMatches};
 use clap_complete::Shell;
 use weft_actors::status::StatusReport;
-use weft_core::lines::Lines;
+use weft_core::common::terminal_text::Lines;
 
 use super::args::{AdminArgs, Args, CompletionsArgs};
 use super::client::AdminClient;
@@ -15,7 +15,7 @@ use super::{check_instance, check_name, out};
 use crate::error::Failure;
 
 /// The timeout is short, because a user is waiting at the keyboard.
-const ANSWER_MAX: Duration = Duration::from_secs(1);
+const REPLY_MAX: Duration = Duration::from_secs(1);
 /// A placeholder for the word under the cursor.
 const CURSOR: &str = "weft-cursor";
 
@@ -93,5 +93,5 @@ async fn names(typed: &[String]) -> Option<BTreeSet<String>> {
     // Commands that work on a file ask no node.
     given.try_get_one::<String>("admin").ok()??;
     let client = AdminClient::new(&AdminArgs::from_arg_matches(given).ok()?).ok()?;
-    client.ask(client.get("/v1/status").timeout(ANSWER_MAX)).await.ok().map(pick)
+    client.ask(client.get("/v1/status").timeout(REPLY_MAX)).await.ok().map(pick)
 }

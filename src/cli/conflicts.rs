@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use weft_core::lines::Lines;
+use weft_core::common::terminal_text::Lines;
 
 use super::args::{ConflictsArgs, ConflictsVerbArgs, ListConflictsArgs};
 use super::client::AdminClient;
@@ -13,21 +13,22 @@ use super::{check_instance, out};
 use crate::admin::ChannelView;
 use crate::admin::conflicts::{Conflict, ConflictList, ConflictQuery, ConflictSide, LostWrite, MergeView};
 use crate::error::Failure;
-use crate::words::no_such_conflict;
+use crate::phrases::no_such_conflict;
 
 /// A request may be forwarded between nodes, and the rows may be large.
-const ANSWER_MAX: Duration = Duration::from_secs(30);
+const REPLY_MAX: Duration = Duration::from_secs(30);
 
 pub async fn run(args: &ConflictsArgs) -> Result<u8, Failure> {
     match &args.verb {
         ConflictsVerbArgs::List(args) => {
-            let ListConflictsArgs { instance, channel, table, key, before, limit, look, all } = args.clone();
+            let ListConflictsArgs { instance, channel, table, key, before, limit, common, all } =
+                args.clone();
             let instance = instance.unwrap_or_default();
             let wanted = ConflictQuery { instance, channel, table, key, before, limit: Some(limit) };
-            let client = AdminClient::new(&look.admin)?;
+            let client = AdminClient::new(&common.admin)?;
             match all {
-                true => list_all(&client, &wanted, look.json).await?,
-                false => out::answer(&ask(&client, &wanted).await?, look.json, render)?,
+                true => list_all(&client, &wanted, common.json).await?,
+                false => out::reply(&ask(&client, &wanted).await?, common.json, render)?,
             }
         }
         ConflictsVerbArgs::Show(args) => {
@@ -38,16 +39,16 @@ pub async fn run(args: &ConflictsArgs) -> Result<u8, Failure> {
                 limit: Some(1),
                 ..ConflictQuery::default()
             };
-            let found = ask(&AdminClient::new(&args.look.admin)?, &wanted).await?;
+            let found = ask(&AdminClient::new(&args.common.admin)?, &wanted).await?;
             let found = found.conflicts.into_iter().find(|conflict| conflict.id == id);
             let missing = || Failure::Failed(no_such_conflict(&args.instance, id));
-            out::answer(&found.ok_or_else(missing)?, args.look.json, |one| render_one(&args.instance, one))?;
+            out::reply(&found.ok_or_else(missing)?, args.common.json, |one| render_one(&args.instance, one))?;
         }
         ConflictsVerbArgs::Replay(args) => {
             check_instance(&args.instance)?;
             let client = AdminClient::new(&args.admin)?;
             let request = client.post(&format!("/v1/conflicts/{}/{}/replay", args.instance, args.id));
-            let _: serde_json::Value = client.ask(request.timeout(ANSWER_MAX)).await?;
+            let _: serde_json::Value = client.ask(request.timeout(REPLY_MAX)).await?;
             out::print(&Lines::of(format!("replay conflict {} of {}: done", args.id, args.instance)))?;
         }
     }
@@ -69,7 +70,7 @@ async fn list_all(client: &AdminClient, wanted: &ConflictQuery, json: bool) -> R
             Err(why) => missed.push(format!("cannot read the conflict log of {instance}: {why}")),
         }
     }
-    out::answer(&lists, json, |lists| {
+    out::reply(&lists, json, |lists| {
         let mut text = Lines::default();
         for (place, list) in lists.iter().enumerate() {
             if place > 0 {
@@ -87,7 +88,7 @@ async fn list_all(client: &AdminClient, wanted: &ConflictQuery, json: bool) -> R
 
 async fn ask(client: &AdminClient, wanted: &ConflictQuery) -> Result<ConflictList, Failure> {
     check_instance(&wanted.instance)?;
-    client.ask(client.get("/v1/conflicts").query(wanted).timeout(ANSWER_MAX)).await
+    client.ask(client.get("/v1/conflicts").query(wanted).timeout(REPLY_MAX)).await
 }
 
 fn render(found: &ConflictList) -> Lines {
@@ -170,7 +171,7 @@ fn render_one(instance: &str, one: &Conflict) -> Lines {
     text.gap();
     text.table(&["", "INCOMING", "LOCAL", if one.merged.is_some() { "MERGED" } else { "" }], rows);
     if let Some(merged) = &one.merged {
-        tell_merged(&mut text, merged);
+        render_merge(&mut text, merged);
     }
     if one.kind.as_deref() == Some("inserts") {
         text.add(if one.verdict.ends_with("evicted") {
@@ -204,7 +205,7 @@ fn merged_cell(merged: &MergeView, name: &str) -> String {
     }
 }
 
-fn tell_merged(text: &mut Lines, merged: &MergeView) {
+fn render_merge(text: &mut Lines, merged: &MergeView) {
     if merged.changes > 1 {
         text.add(format!("{} incoming changes were merged at once; the last one is shown", merged.changes));
     }

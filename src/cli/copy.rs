@@ -7,13 +7,13 @@ use indicatif::{ProgressBar, ProgressStyle};
 use weft_actors::copier::report::{
     CopiedTable, CopyApproval, CopyChoice, CopyOrder, CopyState, DirectionCopy, PlannedTable,
 };
-use weft_core::lines::Lines;
+use weft_core::common::terminal_text::Lines;
 
 use super::args::{CopyArgs, CopyVerbArgs, StartCopyArgs};
 use super::client::AdminClient;
 use super::out;
 use crate::error::Failure;
-use crate::words::counted;
+use crate::phrases::counted;
 
 /// Planning inspects every table at both instances.
 const PLANNED_WITHIN: Duration = Duration::from_secs(300);
@@ -26,8 +26,8 @@ pub async fn run(args: &CopyArgs) -> Result<u8, Failure> {
         CopyVerbArgs::List(args) => {
             let chosen =
                 |copy: &DirectionCopy| args.channel.as_ref().is_none_or(|channel| *channel == copy.channel);
-            let copies = watch(&AdminClient::new(&args.look.admin)?, chosen, args.wait).await?;
-            out::answer(&copies, args.look.json, |copies| render(copies))?;
+            let copies = watch(&AdminClient::new(&args.common.admin)?, chosen, args.wait).await?;
+            out::reply(&copies, args.common.json, |copies| render(copies))?;
             let is_unknown = |copy: &DirectionCopy| copy.tables.is_empty() && !copy.ended;
             let is_bad = |copy: &DirectionCopy| {
                 is_unknown(copy) || copy.tables.iter().any(CopiedTable::needs_operator)
@@ -61,14 +61,14 @@ pub async fn run(args: &CopyArgs) -> Result<u8, Failure> {
 }
 
 async fn start(args: &StartCopyArgs) -> Result<u8, Failure> {
-    let StartCopyArgs { channel, to, table, right, anew, dry_run, wait, look } = args;
+    let StartCopyArgs { channel, to, table, right, anew, dry_run, wait, common } = args;
     let (tables, right) = (table.clone(), right.clone());
     let order =
         CopyOrder { channel: channel.clone(), to: to.clone(), tables, right, anew: *anew, dry_run: *dry_run };
-    let client = AdminClient::new(&look.admin)?;
+    let client = AdminClient::new(&common.admin)?;
     let planned: Vec<PlannedTable> =
         client.ask(client.post("/v1/copies").json(&order).timeout(PLANNED_WITHIN)).await?;
-    out::answer(&planned, look.json, |planned| render_plan(planned, *dry_run))?;
+    out::reply(&planned, common.json, |planned| render_plan(planned, *dry_run))?;
     if *dry_run || !(*wait || std::io::stdout().is_terminal()) {
         return Ok(planned.iter().any(|table| table.refused.is_some()).into());
     }
@@ -76,7 +76,7 @@ async fn start(args: &StartCopyArgs) -> Result<u8, Failure> {
     let is_planned = |name: &String| planned.iter().any(|ours| ours.table == *name);
     let tables = copies.iter().flat_map(|copy| &copy.tables);
     let mut ours = tables.filter(|one| is_planned(&one.table) || one.renamed_from.iter().any(is_planned));
-    if !look.json {
+    if !common.json {
         ours.clone().try_for_each(|table| out::print(&Lines::of(line(table))))?;
     }
     Ok(ours.any(|table| table.state != CopyState::Done).into())

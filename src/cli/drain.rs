@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use weft_core::lines::Lines;
+use weft_core::common::terminal_text::Lines;
 
 use super::args::DrainArgs;
 use super::client::AdminClient;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 use weft_actors::status::feed::FeedStatus;
-use weft_core::lines::Lines;
+use weft_core::common::terminal_text::Lines;
 
 use super::args::{FeedArgs, FeedVerbArgs, OneFeedArgs, ReadFeedArgs};
 use super::client::AdminClient;
@@ -23,10 +23,10 @@ const ERROR_BEGINS: &[u8] = br#"{"status":"ERROR""#;
 
 pub async fn run(args: &FeedArgs) -> Result<u8, Failure> {
     match &args.verb {
-        FeedVerbArgs::List(look) => {
-            let client = AdminClient::new(&look.admin)?;
+        FeedVerbArgs::List(common) => {
+            let client = AdminClient::new(&common.admin)?;
             let all: Vec<FeedStatus> = client.ask(client.get("/v1/feeds")).await?;
-            out::answer(&all, look.json, |all| listed(all)).map(|()| 0)
+            out::reply(&all, common.json, |all| listed(all)).map(|()| 0)
         }
         FeedVerbArgs::Read(args) => read(args).await,
         FeedVerbArgs::Pause(feed) => command("pause", feed, None).await,
@@ -38,14 +38,14 @@ pub async fn run(args: &FeedArgs) -> Result<u8, Failure> {
 
 async fn command(
     verb: &str,
-    OneFeedArgs { feed, look }: &OneFeedArgs,
+    OneFeedArgs { feed, common }: &OneFeedArgs,
     to: Option<String>,
 ) -> Result<u8, Failure> {
     check_name("feed", feed)?;
-    let client = AdminClient::new(&look.admin)?;
+    let client = AdminClient::new(&common.admin)?;
     let request = client.post(&format!("/v1/feeds/{feed}/{verb}")).json(&FeedCommandBody { to });
-    let answer: FeedCommanded = client.ask(request.timeout(COMMAND_MAX)).await?;
-    out::answer(&answer, look.json, |answer| Lines::of(&answer.done)).map(|()| 0)
+    let reply: FeedCommanded = client.ask(request.timeout(COMMAND_MAX)).await?;
+    out::reply(&reply, common.json, |reply| Lines::of(&reply.done)).map(|()| 0)
 }
 
 async fn read(args: &ReadFeedArgs) -> Result<u8, Failure> {
@@ -67,10 +67,10 @@ async fn read(args: &ReadFeedArgs) -> Result<u8, Failure> {
             client.base()
         ))
     };
-    let mut answer = timeout(SILENCE_MAX, client.granted(request)).await.map_err(|_| broke())??;
+    let mut reply = timeout(SILENCE_MAX, client.send_checked(request)).await.map_err(|_| broke())??;
     let mut last_line = Vec::new();
     while let Some(bytes) =
-        timeout(SILENCE_MAX, answer.chunk()).await.map_err(|_| broke())?.map_err(|_| broke())?
+        timeout(SILENCE_MAX, reply.chunk()).await.map_err(|_| broke())?.map_err(|_| broke())?
     {
         let mut stdout = std::io::stdout().lock();
         match stdout.write_all(&bytes).and_then(|()| stdout.flush()) {

@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use weft_actors::status::StatusReport;
-use weft_core::hold::waiting::WayOut;
-use weft_core::lines::Lines;
+use weft_core::apply::hold::release::WayOut;
+use weft_core::common::terminal_text::Lines;
 
-use super::args::{HeldArgs, HeldVerbArgs, ListHeldArgs, LookArgs, PassHeldArgs, WayOutArgs};
+use super::args::{CommonArgs, HeldArgs, HeldVerbArgs, ListHeldArgs, PassHeldArgs, SkipHeldArgs};
 use super::client::AdminClient;
 use super::out;
 use super::text::{coded, on_one_line, utc};
 use crate::admin::held::{HeldSelection, HeldTables, PassedChanges};
 use crate::error::Failure;
-use crate::words::counted;
+use crate::phrases::counted;
 
 /// A command may be forwarded between nodes, and a slow database may take long to record it.
 const COMMAND_MAX: Duration = Duration::from_secs(30);
@@ -23,8 +23,8 @@ const NAMED_MAX: usize = 3;
 
 pub async fn run(args: &HeldArgs) -> Result<u8, Failure> {
     match &args.verb {
-        HeldVerbArgs::List(ListHeldArgs { check, look }) => {
-            let client = AdminClient::new(&look.admin)?;
+        HeldVerbArgs::List(ListHeldArgs { check, common }) => {
+            let client = AdminClient::new(&common.admin)?;
             // The status is read first, so that every direction that it knows is also in the list.
             let status: Option<StatusReport> =
                 if *check { Some(client.ask(client.get("/v1/status")).await?) } else { None };
@@ -34,14 +34,14 @@ pub async fn run(args: &HeldArgs) -> Result<u8, Failure> {
                     "cannot find out whether anything is held, because {why}; see weft status"
                 )));
             }
-            out::answer(&all, look.json, |all| render(all))?;
+            out::reply(&all, common.json, |all| render(all))?;
             Ok(u8::from(*check && !all.is_empty()))
         }
-        HeldVerbArgs::Pass(PassHeldArgs { number, all, look }) => match number.filter(|_| !all) {
-            Some(number) => take(WayOut::Pass, number, look).await,
-            None => pass_all(look).await,
+        HeldVerbArgs::Pass(PassHeldArgs { number, all, common }) => match number.filter(|_| !all) {
+            Some(number) => take(WayOut::Pass, number, common).await,
+            None => pass_all(common).await,
         },
-        HeldVerbArgs::Skip(WayOutArgs { number, look }) => take(WayOut::Skip, *number, look).await,
+        HeldVerbArgs::Skip(SkipHeldArgs { number, common }) => take(WayOut::Skip, *number, common).await,
     }
 }
 
@@ -58,10 +58,10 @@ fn why_unknown(status: &StatusReport) -> Option<String> {
 }
 
 /// Lists the held changes and passes exactly those, so that nothing runs that the operator was not shown.
-async fn pass_all(look: &LookArgs) -> Result<u8, Failure> {
-    let client = AdminClient::new(&look.admin)?;
+async fn pass_all(common: &CommonArgs) -> Result<u8, Failure> {
+    let client = AdminClient::new(&common.admin)?;
     let all: Vec<HeldTables> = client.ask(client.get("/v1/held")).await?;
-    if !look.json {
+    if !common.json {
         out::print(&render(&all))?;
     }
     let selection = HeldSelection::of(&all);
@@ -77,7 +77,7 @@ async fn pass_all(look: &LookArgs) -> Result<u8, Failure> {
         let unreported = problem.clone().filter(|problem| !result.problems.contains(problem));
         result.problems.extend(unreported);
     }
-    out::answer(&serde_json::json!({ "listed": all, "result": result }), look.json, |_| {
+    out::reply(&serde_json::json!({ "listed": all, "result": result }), common.json, |_| {
         let mut text = Lines::default();
         if !all.is_empty() {
             text.add("");
@@ -89,11 +89,11 @@ async fn pass_all(look: &LookArgs) -> Result<u8, Failure> {
     Ok(u8::from(!result.problems.is_empty()))
 }
 
-async fn take(way: WayOut, number: u32, look: &LookArgs) -> Result<u8, Failure> {
-    let client = AdminClient::new(&look.admin)?;
+async fn take(way: WayOut, number: u32, common: &CommonArgs) -> Result<u8, Failure> {
+    let client = AdminClient::new(&common.admin)?;
     let request = client.post(&format!("/v1/held/{number}/{}", way.as_str()));
     let one: HeldTables = client.ask(request.timeout(COMMAND_MAX)).await?;
-    out::answer(&one, look.json, |HeldTables { held, .. }| {
+    out::reply(&one, common.json, |HeldTables { held, .. }| {
         let (done, outcome) = match way {
             WayOut::Pass => ("passed", &held.pass),
             WayOut::Skip => ("skipped", &held.skip),

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use weft_core::home::BucketSet;
-use weft_core::lines::Lines;
+use weft_core::cluster::home::BucketSet;
+use weft_core::common::terminal_text::Lines;
 
 use super::args::{HomeArgs, HomeVerbArgs, MisroutedArgs, MoveHomeArgs, ShowHomeArgs};
 use super::client::AdminClient;
@@ -27,21 +27,21 @@ pub async fn run(args: &HomeArgs) -> Result<u8, Failure> {
 
 async fn show(args: &ShowHomeArgs) -> Result<(), Failure> {
     args.map.iter().try_for_each(|name| check_name("map", name))?;
-    let (client, json) = (AdminClient::new(&args.look.admin)?, args.look.json);
+    let (client, json) = (AdminClient::new(&args.common.admin)?, args.common.json);
     match (&args.map, &args.key) {
         (None, _) => {
             let maps: Vec<HomeMap> = client.ask(client.get("/v1/homes")).await?;
-            out::answer(&maps, json, |maps| render_maps(maps))
+            out::reply(&maps, json, |maps| render_maps(maps))
         }
         (Some(name), None) => {
             let map: HomeMap = client.ask(client.get(&format!("/v1/homes/{name}"))).await?;
-            out::answer(&map, json, |map| render_maps(std::slice::from_ref(map)))
+            out::reply(&map, json, |map| render_maps(std::slice::from_ref(map)))
         }
         (Some(name), Some(key)) => {
             let key: String = form_urlencoded::byte_serialize(key.as_bytes()).collect();
             let found: KeyHome =
                 client.ask(client.get(&format!("/v1/homes/{name}/lookup?key={key}"))).await?;
-            out::answer(&found, json, |KeyHome { key, bucket, home, state, .. }| {
+            out::reply(&found, json, |KeyHome { key, bucket, home, state, .. }| {
                 Lines::of(format!("key {key}: bucket {bucket}, home {home}, {}", state.as_str()))
             })
         }
@@ -75,10 +75,10 @@ async fn move_buckets(args: &MoveHomeArgs) -> Result<u8, Failure> {
         without: args.without.clone(),
         timeout: Some(Span(args.timeout).to_string()),
     };
-    let client = AdminClient::new(&args.look.admin)?;
+    let client = AdminClient::new(&args.common.admin)?;
     let request = client.post(&format!("/v1/homes/{}/moves", args.map)).json(&body);
     let result: MoveResult = client.ask(request.timeout(args.timeout.saturating_add(ASKING_MAX))).await?;
-    out::answer(&result, args.look.json, |result| render_move(&body, result))?;
+    out::reply(&result, args.common.json, |result| render_move(&body, result))?;
     Ok(u8::from(!result.finished))
 }
 
@@ -106,10 +106,10 @@ fn render_move(MoveBody { buckets, to, .. }: &MoveBody, result: &MoveResult) -> 
 
 async fn misrouted(args: &MisroutedArgs) -> Result<u8, Failure> {
     check_name("map", &args.map)?;
-    let client = AdminClient::new(&args.look.admin)?;
+    let client = AdminClient::new(&args.common.admin)?;
     let request = client.get(&format!("/v1/homes/{}/misrouted?limit={}", args.map, args.limit));
     let list: MisroutedList = client.ask(request.timeout(ASKING_MAX)).await?;
-    out::answer(&list, args.look.json, render_misrouted)?;
+    out::reply(&list, args.common.json, render_misrouted)?;
     Ok(u8::from(!list.missing.is_empty()))
 }
 

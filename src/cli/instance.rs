@@ -1,10 +1,10 @@
 //! Implements `weft instance`, which shows instances with their positions and table definitions, switches to
 //! a new primary, and resumes capture after a gap.
 
-use weft_core::lines::Lines;
+use weft_core::common::terminal_text::Lines;
 
 use super::apply::change;
-use super::args::{AdminArgs, InstanceArgs, InstanceVerbArgs, LookArgs, SchemaArgs, SwitchArgs};
+use super::args::{AdminArgs, CommonArgs, InstanceArgs, InstanceVerbArgs, SchemaArgs, SwitchArgs};
 use super::client::AdminClient;
 use super::text::none;
 use super::{binlog, check_instance, out, status};
@@ -12,14 +12,14 @@ use crate::admin::instances::{
     ColumnView, InstancePlace, InstanceView, SchemaView, StatementView, SwitchBody, TableView,
 };
 use crate::admin::waits::InstancePosition;
-use crate::config::edit::check_place;
+use crate::config::edit::check_host_port;
 use crate::error::Failure;
 
 pub async fn run(args: &InstanceArgs) -> Result<u8, Failure> {
     match &args.verb {
-        InstanceVerbArgs::List(look) => list(look).await,
-        InstanceVerbArgs::Show(args) => show(&args.name, &args.look).await,
-        InstanceVerbArgs::Position(args) => position(&args.name, &args.look).await,
+        InstanceVerbArgs::List(common) => list(common).await,
+        InstanceVerbArgs::Show(args) => show(&args.name, &args.common).await,
+        InstanceVerbArgs::Position(args) => position(&args.name, &args.common).await,
         InstanceVerbArgs::Schema(args) => schema(args).await,
         InstanceVerbArgs::Switch(args) => switch(args).await,
         InstanceVerbArgs::Replicas(args) => binlog::replicas(args).await,
@@ -28,10 +28,10 @@ pub async fn run(args: &InstanceArgs) -> Result<u8, Failure> {
     }
 }
 
-async fn list(look: &LookArgs) -> Result<u8, Failure> {
-    let client = AdminClient::new(&look.admin)?;
+async fn list(common: &CommonArgs) -> Result<u8, Failure> {
+    let client = AdminClient::new(&common.admin)?;
     let instances: Vec<InstancePlace> = client.ask(client.get("/v1/instances")).await?;
-    out::answer(&instances, look.json, |instances| {
+    out::reply(&instances, common.json, |instances| {
         let mut text = Lines::default();
         let row = |one: &InstancePlace| vec![one.instance.clone(), one.site.clone(), one.servers.join(", ")];
         text.table(&["INSTANCE", "SITE", "SERVERS"], instances.iter().map(row));
@@ -40,11 +40,11 @@ async fn list(look: &LookArgs) -> Result<u8, Failure> {
     Ok(0)
 }
 
-async fn show(name: &str, look: &LookArgs) -> Result<u8, Failure> {
+async fn show(name: &str, common: &CommonArgs) -> Result<u8, Failure> {
     check_instance(name)?;
-    let client = AdminClient::new(&look.admin)?;
+    let client = AdminClient::new(&common.admin)?;
     let instance: InstanceView = client.ask(client.get(&format!("/v1/instances/{name}"))).await?;
-    out::answer(&instance, look.json, |instance| {
+    out::reply(&instance, common.json, |instance| {
         let InstanceView { instance: name, site, servers, sources, channels } = instance;
         let mut text = Lines::of(format!("{name} at site {site}: {}", servers.join(", ")));
         status::sources(&mut text, sources);
@@ -65,17 +65,17 @@ async fn show(name: &str, look: &LookArgs) -> Result<u8, Failure> {
 }
 
 /// Prints nothing but the position, so that scripts can pass it on.
-async fn position(name: &str, look: &LookArgs) -> Result<u8, Failure> {
+async fn position(name: &str, common: &CommonArgs) -> Result<u8, Failure> {
     check_instance(name)?;
-    let client = AdminClient::new(&look.admin)?;
+    let client = AdminClient::new(&common.admin)?;
     let found: InstancePosition = client.ask(client.get(&format!("/v1/instances/{name}/position"))).await?;
-    out::answer(&found, look.json, |found| Lines::of(found.position.clone()))?;
+    out::reply(&found, common.json, |found| Lines::of(found.position.clone()))?;
     Ok(0)
 }
 
 async fn switch(args: &SwitchArgs) -> Result<u8, Failure> {
     check_instance(&args.name)?;
-    check_place(&args.to).map_err(|error| Failure::Usage(format!("--to: {error}")))?;
+    check_host_port(&args.to).map_err(|error| Failure::Usage(format!("--to: {error}")))?;
     let client = AdminClient::new(&args.change.admin)?;
     let body = SwitchBody { to: args.to.clone() };
     let request = client.post(&format!("/v1/instances/{}/switch", args.name)).json(&body);
@@ -85,7 +85,7 @@ async fn switch(args: &SwitchArgs) -> Result<u8, Failure> {
 async fn skip(name: &str, admin: &AdminArgs) -> Result<u8, Failure> {
     check_instance(name)?;
     let client = AdminClient::new(admin)?;
-    client.granted(client.post(&format!("/v1/instances/{name}/skip"))).await?;
+    client.send_checked(client.post(&format!("/v1/instances/{name}/skip"))).await?;
     out::print(&Lines::of(format!(
         "Weft will resume reading {name} within a few seconds, without the lost changes"
     )))
@@ -94,12 +94,12 @@ async fn skip(name: &str, admin: &AdminArgs) -> Result<u8, Failure> {
 
 async fn schema(args: &SchemaArgs) -> Result<u8, Failure> {
     check_instance(&args.name)?;
-    let client = AdminClient::new(&args.look.admin)?;
+    let client = AdminClient::new(&args.common.admin)?;
     let at = args.at.map(|at| ("at", at.to_string()));
     let query: Vec<_> = at.into_iter().chain(args.table.clone().map(|table| ("table", table))).collect();
     let request = client.get(&format!("/v1/instances/{}/schema", args.name)).query(&query);
     let schema: SchemaView = client.ask(request).await?;
-    out::answer(&schema, args.look.json, |schema| {
+    out::reply(&schema, args.common.json, |schema| {
         let mut text = Lines::of(format!("{} at SCN {}", schema.instance, schema.scn));
         schema.tables.iter().for_each(|table| render_table(&mut text, table));
         if schema.tables.is_empty() {

@@ -1,6 +1,6 @@
 //! Implements `weft log`, which shows or changes the log level of a running node.
 
-use weft_core::lines::Lines;
+use weft_core::common::terminal_text::Lines;
 
 use super::args::LogArgs;
 use super::client::AdminClient;

@@ -6,7 +6,7 @@ use std::{fs, io};
 use clap::{Command, CommandFactory};
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
-use weft_core::lines::Lines;
+use weft_core::common::terminal_text::Lines;
 
 use super::args::{Args, ManArgs};
 use super::out;

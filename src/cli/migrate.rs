@@ -10,8 +10,8 @@ use reqwest::RequestBuilder;
 use serde::de::DeserializeOwned;
 use tokio::process::Command;
 use tokio::time::{Instant, sleep};
-use weft_core::hold::approval::RENEWED_WITHIN_S;
-use weft_core::lines::Lines;
+use weft_core::apply::hold::approval::RENEWED_WITHIN_S;
+use weft_core::common::terminal_text::Lines;
 
 use super::args::MigrateArgs;
 use super::client::AdminClient;
@@ -22,7 +22,7 @@ use crate::admin::migrations::{
     expired,
 };
 use crate::error::Failure;
-use crate::words::counted;
+use crate::phrases::counted;
 
 /// A statement that needs the approval waits for the next renewal.
 const RENEW_EVERY: Duration = Duration::from_millis(300);
@@ -44,11 +44,11 @@ impl AdminNodes {
         request: impl Fn(&AdminClient) -> RequestBuilder,
     ) -> Result<T, Failure> {
         let client = &self.clients[self.current.get()];
-        let answer = client.ask(request(client)).await;
-        if answer.is_err() {
+        let reply = client.ask(request(client)).await;
+        if reply.is_err() {
             self.current.set((self.current.get() + 1) % self.clients.len());
         }
-        answer
+        reply
     }
 }
 
@@ -92,7 +92,7 @@ pub async fn run(args: &MigrateArgs) -> Result<u8, Failure> {
 }
 
 fn say(line: impl std::fmt::Display) {
-    out::aside(Lines::of(format!("weft: {line}")).as_str());
+    out::to_stderr(Lines::of(format!("weft: {line}")).as_str());
 }
 
 /// Tries each node once.
@@ -181,7 +181,7 @@ async fn wait_until_applied(nodes: &AdminNodes, path: &str, args: &MigrateArgs) 
                 |progress| render_waiting(lacking(progress, &args.except)),
             );
             if text != reported {
-                out::aside(text.as_str());
+                out::to_stderr(text.as_str());
             }
             (reported, report_at) = (text, Instant::now() + REPORT_EVERY);
         }
@@ -206,7 +206,7 @@ fn conclude(progress: &MigrationProgress, except: &[String]) -> Result<(), Failu
             progress.migration.from
         )));
     }
-    out::aside(render(progress, except).as_str());
+    out::to_stderr(render(progress, except).as_str());
     let names: Vec<&str> = lacking(progress, except).map(|target| target.to.as_str()).collect();
     if names.is_empty() {
         return Ok(());

@@ -63,7 +63,7 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     match ended {
         Ok(status) => ExitCode::from(status),
         Err(failure) => {
-            out::complain(text::on_one_line(&failure.to_string()));
+            out::print_error(text::on_one_line(&failure.to_string()));
             ExitCode::from(failure.exit_status())
         }
     }
@@ -172,12 +172,12 @@ fn end_of_parsing(error: &clap::Error, arguments: &[OsString]) -> ExitCode {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => match out::raw(&error.render().to_string()) {
             Ok(()) => ExitCode::SUCCESS,
             Err(failure) => {
-                out::complain(&failure);
+                out::print_error(&failure);
                 ExitCode::from(failure.exit_status())
             }
         },
         ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            out::aside(&error.render().to_string());
+            out::to_stderr(&error.render().to_string());
             ExitCode::from(2)
         }
         _ => {
@@ -185,7 +185,7 @@ fn end_of_parsing(error: &clap::Error, arguments: &[OsString]) -> ExitCode {
             let what = text.split("\n\nUsage:").next().unwrap_or(&text);
             let what = what.split("\n\nFor more information").next().unwrap_or(what);
             let what = text::on_one_line(what.trim_start_matches("error: "));
-            out::complain(format!("{what}; see {} --help", named_command(arguments)));
+            out::print_error(format!("{what}; see {} --help", named_command(arguments)));
             ExitCode::from(2)
         }
     }

@@ -1,10 +1,10 @@
 //! Implements `weft node`, which runs a node, and its subcommands that list or remove nodes.
 
 use weft_actors::status::StatusReport;
-use weft_core::lines::Lines;
+use weft_core::common::terminal_text::Lines;
 
 use super::apply::change;
-use super::args::{LookArgs, NodeArgs, NodeVerbArgs, RunNodeArgs};
+use super::args::{CommonArgs, NodeArgs, NodeVerbArgs, RunNodeArgs};
 use super::client::AdminClient;
 use super::{check_name, out, status};
 use crate::config::Deployment;
@@ -14,7 +14,7 @@ use crate::node;
 pub async fn run(args: &NodeArgs) -> Result<u8, Failure> {
     match &args.verb {
         None => serve(&args.run).await,
-        Some(NodeVerbArgs::List(look)) => list(look).await,
+        Some(NodeVerbArgs::List(common)) => list(common).await,
         Some(NodeVerbArgs::Remove(args)) => {
             check_name("node", &args.id)?;
             let client = AdminClient::new(&args.change.admin)?;
@@ -33,10 +33,10 @@ async fn serve(args: &RunNodeArgs) -> Result<u8, Failure> {
     node::run(deployment, id).await.map(|()| 0).map_err(Failure::from)
 }
 
-async fn list(look: &LookArgs) -> Result<u8, Failure> {
-    let client = AdminClient::new(&look.admin)?;
+async fn list(common: &CommonArgs) -> Result<u8, Failure> {
+    let client = AdminClient::new(&common.admin)?;
     let report: StatusReport = client.ask(client.get("/v1/status")).await?;
-    out::answer(&report.nodes, look.json, |nodes| {
+    out::reply(&report.nodes, common.json, |nodes| {
         let mut text = Lines::default();
         status::nodes(&mut text, nodes);
         status::reasons_of_nodes(&mut text, nodes);

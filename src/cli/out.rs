@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::io::{ErrorKind, Write};
 
 use serde::Serialize;
-use weft_core::lines::Lines;
+use weft_core::common::terminal_text::Lines;
 
 use crate::error::Failure;
 
@@ -25,19 +25,19 @@ pub fn raw(text: &str) -> Result<(), Failure> {
 }
 
 /// Prints an error as one line on standard error.
-pub fn complain(what: impl Display) {
-    aside(Lines::of(format!("weft: {what}")).as_str());
+pub fn print_error(what: impl Display) {
+    to_stderr(Lines::of(format!("weft: {what}")).as_str());
 }
 
 /// Writes to standard error. If that fails there is no place left to say so.
-pub fn aside(text: &str) {
+pub fn to_stderr(text: &str) {
     let _ = std::io::stderr().write_all(text.as_bytes());
 }
 
 /// Prints a result, either as one line of JSON or in the human-readable form that `render` produces.
-pub fn answer<T: Serialize>(answer: &T, json: bool, render: impl FnOnce(&T) -> Lines) -> Result<(), Failure> {
+pub fn reply<T: Serialize>(reply: &T, json: bool, render: impl FnOnce(&T) -> Lines) -> Result<(), Failure> {
     match json {
-        true => raw(&format!("{}\n", serde_json::to_string(answer).expect("plain data is always JSON"))),
-        false => print(&render(answer)),
+        true => raw(&format!("{}\n", serde_json::to_string(reply).expect("plain data is always JSON"))),
+        false => print(&render(reply)),
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use weft_core::lines::Lines;
+use weft_core::common::terminal_text::Lines;
 
 use super::args::ReadyArgs;
 use super::client::AdminClient;
@@ -30,15 +30,15 @@ pub async fn run(args: &ReadyArgs) -> Result<u8, Failure> {
 }
 
 async fn ask(client: &AdminClient) -> Result<(), Failure> {
-    let answer = client.send(client.get("/readyz")).await?;
-    let status = answer.status();
-    match answer.json::<Ready>().await {
+    let reply = client.send(client.get("/readyz")).await?;
+    let status = reply.status();
+    match reply.json::<Ready>().await {
         Ok(Ready { ready: true, .. }) => Ok(()),
         Ok(Ready { reasons, .. }) => Err(Failure::Failed(format!(
             "the node at {} is not ready: {}",
             client.base(),
             reasons.join("; ")
         ))),
-        Err(_) => Err(Failure::Failed(client.odd(status))),
+        Err(_) => Err(Failure::Failed(client.unexpected_response(status))),
     }
 }

@@ -4,23 +4,23 @@
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
-use weft_core::lines::Lines;
+use weft_core::common::terminal_text::Lines;
 
 use super::args::RepairArgs;
 use super::client::AdminClient;
 use super::comparisons::{StartedRun, not_compared};
 use super::out;
 use crate::error::Failure;
+use crate::phrases::{counted, time_left};
 use crate::repair::report::{OrderedKey, RepairKey, RepairOrder, RepairRun, RepairState, RepairTable};
 use crate::verify::Verdict;
-use crate::words::{counted, time_left};
 
 /// The polling interval grows between these limits, because a long repair has a large report.
 const PAUSE_MIN: Duration = Duration::from_millis(200);
 const PAUSE_MAX: Duration = Duration::from_secs(3);
 
 pub async fn run(args: &RepairArgs) -> Result<u8, Failure> {
-    let RepairArgs { channel, table, key, right, undo, apply, look } = args;
+    let RepairArgs { channel, table, key, right, undo, apply, common } = args;
     let order = RepairOrder {
         channel: channel.clone(),
         table: table.clone(),
@@ -29,7 +29,7 @@ pub async fn run(args: &RepairArgs) -> Result<u8, Failure> {
         undo: *undo,
         apply: *apply,
     };
-    let client = AdminClient::new(&look.admin)?;
+    let client = AdminClient::new(&common.admin)?;
     let StartedRun { id } =
         client.ask(client.post("/v1/repairs").json(&order)).await.map_err(not_compared)?;
     let path = format!("/v1/repairs/{id}");
@@ -42,7 +42,7 @@ pub async fn run(args: &RepairArgs) -> Result<u8, Failure> {
         }
     };
     let run = run.map_err(not_compared)?;
-    out::answer(&run, look.json, render)?;
+    out::reply(&run, common.json, render)?;
     let verdict = match run.state {
         RepairState::Identical => Verdict::Identical,
         RepairState::Different => Verdict::Different,

@@ -4,8 +4,8 @@
 use weft_actors::status::{
     ChannelState, ChannelStatus, NodeStatus, SourceStatus, StatusReport, VerifyStatus,
 };
-use weft_core::lines::Lines;
-use weft_core::paste::shell_word;
+use weft_core::capture::quoting::shell_word;
+use weft_core::common::terminal_text::Lines;
 
 use super::args::StatusArgs;
 use super::client::AdminClient;
@@ -13,30 +13,30 @@ use super::out;
 use super::text::{bytes, coded, lag, none, utc};
 use crate::admin::Problem;
 use crate::error::Failure;
+use crate::phrases::{counted, time};
 use crate::watch::report::WatchedTable;
-use crate::words::{counted, time};
 
 pub async fn run(args: &StatusArgs) -> Result<u8, Failure> {
     let client = AdminClient::new(&args.admin)?;
     if args.tables {
         let all: Vec<WatchedTable> = client.ask(client.get("/v1/tables")).await?;
-        return out::answer(&all, args.json, |all| tables(all)).map(|()| 0);
+        return out::reply(&all, args.json, |all| tables(all)).map(|()| 0);
     }
-    let answer = client.send(client.get("/v1/status")).await?;
-    let code = answer.status();
-    let odd = || Failure::Failed(client.odd(code));
+    let reply = client.send(client.get("/v1/status")).await?;
+    let code = reply.status();
+    let unexpected_response = || Failure::Failed(client.unexpected_response(code));
     if !code.is_success() {
-        return Err(answer
+        return Err(reply
             .json::<Problem>()
             .await
-            .map_or_else(|_| odd(), |problem| Failure::Failed(problem.detail)));
+            .map_or_else(|_| unexpected_response(), |problem| Failure::Failed(problem.detail)));
     }
-    let text = answer.text().await.map_err(|_| odd())?;
+    let text = reply.text().await.map_err(|_| unexpected_response())?;
     if args.json {
         out::raw(&format!("{text}\n"))?;
         return Ok(0);
     }
-    let report: StatusReport = serde_json::from_str(&text).map_err(|_| odd())?;
+    let report: StatusReport = serde_json::from_str(&text).map_err(|_| unexpected_response())?;
     out::print(&render(&report))?;
     Ok(0)
 }
@@ -56,7 +56,7 @@ fn render(report: &StatusReport) -> Lines {
     reasons_of_nodes(&mut out, &report.nodes);
     reasons_of_sources(&mut out, &report.sources);
     reasons_of_channels(&mut out, &without_repeats(report));
-    doubts(&mut out, report);
+    doubtful_tables(&mut out, report);
     if !report.feeds.is_empty() {
         out.gap();
         super::feed::feeds(&mut out, &report.feeds);
@@ -69,7 +69,7 @@ fn render(report: &StatusReport) -> Lines {
 }
 
 /// The tables that are known to differ, and those that are unverified.
-fn doubts(out: &mut Lines, report: &StatusReport) {
+fn doubtful_tables(out: &mut Lines, report: &StatusReport) {
     for one in &report.differences {
         let (channel, table) = (&one.channel, &one.table);
         let rows = (one.rows > 0).then(|| {
@@ -114,7 +114,7 @@ fn without_repeats(report: &StatusReport) -> Vec<ChannelStatus> {
 }
 
 /// Prefixes a node's report with its age if the node is no longer alive.
-fn as_heard(said: &str, last_heard_ms: Option<u64>) -> String {
+fn with_age_if_stale(said: &str, last_heard_ms: Option<u64>) -> String {
     last_heard_ms.map_or_else(|| said.to_owned(), |ms| format!("last heard {} ago: {said}", time(ms / 1_000)))
 }
 
@@ -156,7 +156,7 @@ pub(super) fn sources(out: &mut Lines, sources: &[SourceStatus]) {
         vec![
             source.instance.clone(),
             source.node.clone(),
-            as_heard(source.role.as_str(), source.last_heard_ms),
+            with_age_if_stale(source.role.as_str(), source.last_heard_ms),
             source.scn.clone().unwrap_or_else(none),
             source.file.clone().unwrap_or_else(none),
             bytes(source.buffer_bytes),
@@ -171,7 +171,7 @@ pub(super) fn sources(out: &mut Lines, sources: &[SourceStatus]) {
 pub(super) fn reasons_of_sources(out: &mut Lines, sources: &[SourceStatus]) {
     for source in sources {
         if let Some(reason) = &source.reason {
-            let reason = as_heard(&coded(source.code, reason), source.last_heard_ms);
+            let reason = with_age_if_stale(&coded(source.code, reason), source.last_heard_ms);
             out.add(format!("{} at {}: {reason}", source.instance, source.node));
         }
         if let Some(switchover) = &source.switchover {
@@ -179,7 +179,7 @@ pub(super) fn reasons_of_sources(out: &mut Lines, sources: &[SourceStatus]) {
                 "{} at {}: {}",
                 source.instance,
                 source.node,
-                as_heard(switchover, source.last_heard_ms)
+                with_age_if_stale(switchover, source.last_heard_ms)
             ));
         }
     }
@@ -205,7 +205,7 @@ pub(super) fn channels(out: &mut Lines, channels: &[ChannelStatus]) {
             channel.from.clone(),
             channel.to.clone(),
             channel.node.clone(),
-            as_heard(state(channel), channel.last_heard_ms),
+            with_age_if_stale(state(channel), channel.last_heard_ms),
             lag(channel.lag_ms),
             channel.lag_bytes.map_or_else(|| "unknown".to_owned(), bytes),
             channel.transactions_applied.to_string(),
@@ -221,11 +221,15 @@ pub(super) fn channels(out: &mut Lines, channels: &[ChannelStatus]) {
 pub(super) fn reasons_of_channels(out: &mut Lines, channels: &[ChannelStatus]) {
     for channel in channels {
         if let Some(reason) = &channel.reason {
-            let reason = as_heard(&coded(channel.code, reason), channel.last_heard_ms);
+            let reason = with_age_if_stale(&coded(channel.code, reason), channel.last_heard_ms);
             out.add(format!("{} {} to {}: {reason}", channel.name, channel.from, channel.to));
         }
         if let Some(verify) = &channel.verify {
-            out.add(format!("{}: {}", channel.name, as_heard(&compared(verify), channel.last_heard_ms)));
+            out.add(format!(
+                "{}: {}",
+                channel.name,
+                with_age_if_stale(&compared(verify), channel.last_heard_ms)
+            ));
         }
         if let Some(why) = &channel.not_compared {
             out.add(format!("{}: the tables are never compared, because {why}", channel.name));

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use weft_core::lines::Lines;
-use weft_core::switchover::record::SwitchoverPhase;
+use weft_core::cluster::switchover::record::SwitchoverPhase;
+use weft_core::common::terminal_text::Lines;
 
 use super::args::SwitchoverArgs;
 use super::client::AdminClient;
@@ -24,30 +24,30 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 const OVERDUE_MAX: Duration = Duration::from_secs(30);
 
 pub async fn run(args: &SwitchoverArgs) -> Result<u8, Failure> {
-    let SwitchoverArgs { channel, from, to, look, .. } = args;
+    let SwitchoverArgs { channel, from, to, common, .. } = args;
     check_name("channel", channel).and(check_instance(from)).and(check_instance(to))?;
-    let client = AdminClient::new(&look.admin)?;
+    let client = AdminClient::new(&common.admin)?;
     if args.release {
         let view: WritesView = client.ask(client.post(&format!("{}/release", path(from)))).await?;
         let text = format!(
             "Weft no longer writes to {from}, which stays read-only. It is fenced again as soon as its primary is \
              writable."
         );
-        return out::answer(&view, look.json, |_| Lines::of(text)).map(|()| 0);
+        return out::reply(&view, common.json, |_| Lines::of(text)).map(|()| 0);
     }
     let (started, wanted) = match args.abort {
         true => (abort(&client, from, to).await?, SwitchoverPhase::Aborted),
         false => (start(&client, args).await?, SwitchoverPhase::Done),
     };
     if args.dry_run {
-        return out::answer(&started, look.json, preview).map(|()| 0);
+        return out::reply(&started, common.json, preview).map(|()| 0);
     }
     if started.phase == SwitchoverPhase::Done {
         let text = format!("Nothing to do: {from} is already fenced, and {to} accepts writes.");
-        return out::answer(&started, look.json, |_| Lines::of(text)).map(|()| 0);
+        return out::reply(&started, common.json, |_| Lines::of(text)).map(|()| 0);
     }
     let ended = follow(&client, started).await?;
-    out::answer(&ended, look.json, render)?;
+    out::reply(&ended, common.json, render)?;
     Ok(u8::from(ended.phase != wanted))
 }
 
@@ -101,7 +101,7 @@ async fn follow(client: &AdminClient, mut known: SwitchoverView) -> Result<Switc
             ))
         })?;
         if let Some(why) = waits_for.as_ref().filter(|_| waits_for != told) {
-            out::aside(Lines::of(format!("{}: {why}", known.phase.as_str())).as_str());
+            out::to_stderr(Lines::of(format!("{}: {why}", known.phase.as_str())).as_str());
         }
         told = waits_for;
         if began.elapsed() > allowed && !known.phase.is_finished() {

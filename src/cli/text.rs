@@ -1,7 +1,7 @@
 //! Formats lags, sizes, times and reasons for the human-readable output of commands.
 
-use weft_core::stop::StopCode;
-use weft_core::time::Micros;
+use weft_core::common::stop::StopCode;
+use weft_core::common::time::Micros;
 
 pub fn none() -> String {
     "-".to_owned()

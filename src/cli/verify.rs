@@ -3,9 +3,9 @@
 
 use std::time::Instant;
 
-use weft_core::lines::Lines;
-use weft_core::tables::TableName;
-use weft_core::verify::settle::Patience;
+use weft_core::apply::verify::recheck::RecheckLimits;
+use weft_core::common::tables::TableName;
+use weft_core::common::terminal_text::Lines;
 
 use crate::admin::Compared;
 use crate::admin::verify::{ChannelFindings, TableFinding};
@@ -14,9 +14,9 @@ use crate::error::Failure;
 use crate::repair::findings;
 use crate::repair::sites::ComparisonResult;
 use crate::verify::report::{ChannelReport, Report, next_step};
-use crate::verify::{self, Listener, pairs};
+use crate::verify::{self, ComparisonListener, pairs};
 
-use super::args::{VerifyArgs, VerifyHereArgs};
+use super::args::{LocalVerifyArgs, VerifyArgs};
 use super::client::AdminClient;
 use super::{comparisons, out};
 
@@ -31,7 +31,7 @@ pub async fn run(args: &VerifyArgs) -> Result<u8, Failure> {
 }
 
 /// Compares the tables of each channel, once for every pair of instances. `Ok` holds the exit status.
-async fn compare(args: &VerifyHereArgs) -> Result<u8, Failure> {
+async fn compare(args: &LocalVerifyArgs) -> Result<u8, Failure> {
     let missing = || Failure::Usage("weft verify requires --config".to_owned());
     let deployment = Deployment::load(args.config.as_ref().ok_or_else(missing)?)?;
     let node = args.admin.as_deref().map(|url| AdminClient::at(url, &args.credentials)).transpose()?;
@@ -46,17 +46,17 @@ async fn compare(args: &VerifyHereArgs) -> Result<u8, Failure> {
     let pairs = pairs::from_here(&deployment, args.channel.as_deref()).await?;
     let mut printer = Printer { args, shown: Ok(()) };
     let began = Instant::now();
-    let report = verify::compare_for(pairs, Patience::default(), &mut printer).await;
+    let report = verify::compare_for(pairs, RecheckLimits::default(), &mut printer).await;
     let mut shown = printer.shown;
     if args.json {
         shown = out::raw(&format!("{}\n", report.to_json()));
     }
     // The exit status reflects the comparison, even if the report to the node fails.
     if let Some(node) = node {
-        if let Err(failure) = tell(&node, &report).await {
-            out::complain(format!("the result could not be added to the node's metrics: {failure}"));
+        if let Err(failure) = report_metrics(&node, &report).await {
+            out::print_error(format!("the result could not be added to the node's metrics: {failure}"));
         } else if let Err(failure) = report_tables(&node, &deployment, &report, began).await {
-            out::complain(format!("the result could not be added to weft status: {failure}"));
+            out::print_error(format!("the result could not be added to weft status: {failure}"));
         }
     }
     shown?;
@@ -65,11 +65,11 @@ async fn compare(args: &VerifyHereArgs) -> Result<u8, Failure> {
 
 /// Prints what is found, as it is found.
 struct Printer<'a> {
-    args: &'a VerifyHereArgs,
+    args: &'a LocalVerifyArgs,
     shown: Result<(), Failure>,
 }
 
-impl Listener for Printer<'_> {
+impl ComparisonListener for Printer<'_> {
     fn line(&mut self, text: String) {
         if !self.args.json && self.shown.is_ok() {
             self.shown = out::print(&Lines::of(text));
@@ -92,7 +92,7 @@ impl Listener for Printer<'_> {
 
 /// Reports the result for a node's metrics. The node keeps its earlier values for channels that could not be
 /// compared.
-async fn tell(node: &AdminClient, report: &Report) -> Result<(), Failure> {
+async fn report_metrics(node: &AdminClient, report: &Report) -> Result<(), Failure> {
     let compared = |channel: &ChannelReport| {
         Some(Compared {
             channel: channel.channel.clone(),

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use weft_core::lines::Lines;
+use weft_core::common::terminal_text::Lines;
 
 use super::args::WaitArgs;
 use super::client::AdminClient;
@@ -22,10 +22,10 @@ pub async fn run(args: &WaitArgs) -> Result<u8, Failure> {
     query.extend(args.position.as_ref().map(|position| ("position", position.to_string())));
     query.extend(args.gtid.as_ref().map(|gtid| ("gtid", gtid.to_string())));
     query.extend(args.channel.clone().map(|channel| ("channel", channel)));
-    let client = AdminClient::new(&args.look.admin)?;
+    let client = AdminClient::new(&args.common.admin)?;
     let request = client.get(&format!("/v1/instances/{}/wait", args.to)).query(&query);
     let waited: Waited = client.ask(request.timeout(args.timeout + RESPONSE_MARGIN)).await?;
-    out::answer(&waited, args.look.json, |Waited { from, to, waited_ms }| {
+    out::reply(&waited, args.common.json, |Waited { from, to, waited_ms }| {
         Lines::of(format!("{to} has applied the changes of {from} (waited {waited_ms} ms)"))
     })?;
     Ok(0)

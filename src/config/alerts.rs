@@ -8,7 +8,7 @@ use reqwest::Url;
 
 use super::error::ConfigProblem;
 use super::raw::alerts::{AlertFormat, RawAlerts, RawEmail};
-use super::security::{SecurityFile, named, resolve};
+use super::security::{SecurityFile, path_template, resolve};
 use super::template::{Lookup, Secret, Template};
 
 /// `[alerts]` before variables are resolved.
@@ -96,7 +96,7 @@ impl AlertOptions {
             format: raw.format,
             secret: secret.map(Secret::new),
             heartbeat: url("alerts.heartbeat", &raw.heartbeat)?,
-            ca: raw.ca.as_ref().map(|path| named("alerts.ca", path)).transpose()?,
+            ca: raw.ca.as_ref().map(|path| path_template("alerts.ca", path)).transpose()?,
             login: login.transpose()?.flatten(),
             email,
         };

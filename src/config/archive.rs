@@ -7,7 +7,7 @@ use std::path::Path;
 use super::address::Address;
 use super::error::ConfigProblem;
 use super::raw::{RawBinlog, RawListen};
-use super::security::{AdminTlsFiles, named, resolve};
+use super::security::{AdminTlsFiles, path_template, resolve};
 use super::template::{Secret, Template, process_environment, read_secret};
 use super::units::{ByteSize, within};
 
@@ -37,10 +37,9 @@ impl BinlogArchive {
         let of = |name: &str| format!("{key}.{name}");
         let keep =
             within(&of("keep"), raw.keep, ByteSize::gib(64), ByteSize::mib(1), ByteSize::gib(1 << 20))?;
-        let tls = raw
-            .tls
-            .as_ref()
-            .map(|tls| Ok([named(&of("tls.cert"), &tls.cert)?, named(&of("tls.key"), &tls.key)?]));
+        let tls = raw.tls.as_ref().map(|tls| {
+            Ok([path_template(&of("tls.cert"), &tls.cert)?, path_template(&of("tls.key"), &tls.key)?])
+        });
         let tls = tls.transpose()?;
         let listen = raw.listen.as_ref().map(|listen| match listen {
             RawListen::Port(port) => {
@@ -51,7 +50,8 @@ impl BinlogArchive {
         let listen = listen.map(|text| Template::parse(&of("listen"), &text)).transpose()?;
         let mut accounts = BTreeMap::new();
         for account in &raw.accounts {
-            let file = account.password_file.as_ref().map(|path| named(&of("accounts.password_file"), path));
+            let file =
+                account.password_file.as_ref().map(|path| path_template(&of("accounts.password_file"), path));
             if account.user.is_empty() || accounts.insert(account.user.clone(), file.transpose()?).is_some() {
                 return Err(ConfigProblem::Malformed {
                     key: of("accounts.user"),

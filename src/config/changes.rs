@@ -27,7 +27,7 @@ const TUNING_KEYS: [&str; 14] = [
 
 /// How much of a channel changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Extent {
+pub enum ChangeExtent {
     Added,
     /// Its instances, tables or rules change.
     Redefined,
@@ -38,7 +38,7 @@ pub enum Extent {
 /// What is added or changed. Removals are not listed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Changes {
-    pub channels: BTreeMap<String, Extent>,
+    pub channels: BTreeMap<String, ChangeExtent>,
     pub feeds: BTreeSet<String>,
 }
 
@@ -48,10 +48,10 @@ impl Changes {
         let (old_channels, old_feeds) = (section(old, "channels"), section(old, "feeds"));
         let channels = section(new, "channels").into_iter().filter_map(|(name, settings)| {
             let extent = match old_channels.get(&name) {
-                None => Extent::Added,
+                None => ChangeExtent::Added,
                 Some(before) if *before == settings => return None,
-                Some(before) if definition(before) == definition(&settings) => Extent::Tuned,
-                Some(_) => Extent::Redefined,
+                Some(before) if definition(before) == definition(&settings) => ChangeExtent::Tuned,
+                Some(_) => ChangeExtent::Redefined,
             };
             Some((name, extent))
         });
@@ -97,7 +97,7 @@ mod tests {
     #[test]
     fn deleting_a_retired_key_does_not_redefine_a_channel() {
         let stored = FILE.replace("# ours", "\nbatch_wait_max = '0ms'");
-        assert_eq!(Changes::between(&stored, FILE).channels["orders"], Extent::Tuned);
+        assert_eq!(Changes::between(&stored, FILE).channels["orders"], ChangeExtent::Tuned);
     }
 
     #[test]

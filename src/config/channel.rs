@@ -4,24 +4,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use weft_core::binlog::begin::{NotAStart, StartAt};
-use weft_core::channel::throttle::RateLimit;
-use weft_core::ddl::DdlPolicy;
-use weft_core::ddl::objects::scope::with_objects;
-use weft_core::delivery::Consistency;
-use weft_core::filter::decide::ConflictRule;
-use weft_core::filter::transform::Transforms;
-use weft_core::hold::bookkeeping::MigrationTables;
-use weft_core::hold::fuse::FuseLimit;
-use weft_core::tables::TableFilter;
-use weft_core::verify::round::RoundLimits;
+use weft_core::apply::hold::delete_guard::DeleteGuardLimit;
+use weft_core::apply::hold::migration_tables::MigrationTables;
+use weft_core::apply::verify::round::RoundLimits;
+use weft_core::capture::binlog::start_position::{NotAStart, StartAt};
+use weft_core::capture::ddl::DdlPolicy;
+use weft_core::capture::ddl::objects::scope::with_objects;
+use weft_core::common::tables::TableFilter;
+use weft_core::transport::channel::throttle::RateLimit;
+use weft_core::transport::delivery::Consistency;
+use weft_core::transport::filter::decide::ConflictRule;
+use weft_core::transport::filter::transform::Transforms;
 
 use super::error::ConfigProblem;
 use super::raw::verify::RawVerify;
 use super::raw::{RawChannel, RawConflict, RawStart};
 use super::rule::{self, RuleKind, RuleOptions};
 use super::transform;
-use super::units::{ByteSize, Count, Percent, Span, if_within, within};
+use super::units::{ByteSize, Count, Percent, Span, within, within_if_set};
 
 /// One direction of a channel, by full instance names.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -75,7 +75,7 @@ pub struct Channel {
     pub stored_objects: bool,
     /// Writes to these tables wait for all earlier changes of their direction.
     pub migration_tables: MigrationTables,
-    pub fuse: Option<FuseLimit>,
+    pub fuse: Option<DeleteGuardLimit>,
     /// Changes are applied this long after their commit.
     pub delay: Option<Duration>,
     /// The limits of the continuous comparison. `None` if tables are compared only on request.
@@ -130,7 +130,7 @@ impl Channel {
             batch_rows_max: u32::try_from(rows.0).expect("at most 1000000"),
             fence_timeout: within(&of("fence_timeout"), fence.0, fence.1, fence.2, fence.3)?.0,
             limit: limit(&of("limit"), raw)?,
-            replica_lag_max: if_within(
+            replica_lag_max: within_if_set(
                 &of("replica_lag_max"),
                 raw.replica_lag_max,
                 Span::secs(1),
@@ -244,8 +244,8 @@ fn directions(key: &str, raw: &RawChannel) -> Result<Vec<Direction>, ConfigProbl
 
 fn limit(key: &str, raw: &RawChannel) -> Result<RateLimit, ConfigProblem> {
     let Some(raw) = &raw.limit else { return Ok(RateLimit::default()) };
-    let rows = if_within(&format!("{key}.rows"), raw.rows, Count(1), Count(100_000_000))?;
-    let bytes = if_within(&format!("{key}.bytes"), raw.bytes, ByteSize(1 << 10), ByteSize::gib(64))?;
+    let rows = within_if_set(&format!("{key}.rows"), raw.rows, Count(1), Count(100_000_000))?;
+    let bytes = within_if_set(&format!("{key}.bytes"), raw.bytes, ByteSize(1 << 10), ByteSize::gib(64))?;
     Ok(RateLimit {
         rows: rows.map(|rows| u64::try_from(rows.0).expect("at least 1")),
         bytes: bytes.map(|bytes| bytes.0),
@@ -296,7 +296,7 @@ fn alert_losses(key: &str, raw: &RawChannel, two_way: bool) -> Result<TableFilte
 
 /// Applications do not write at the target of a one-way channel, so it has no limit unless one is set.
 fn ddl_rows_max(key: &str, raw: &RawChannel, two_way: bool) -> Result<Option<u64>, ConfigProblem> {
-    let rows = if_within(key, raw.ddl_rows_max, Count(0), Count(1_000_000_000))?;
+    let rows = within_if_set(key, raw.ddl_rows_max, Count(0), Count(1_000_000_000))?;
     Ok(rows.map(|rows| rows.0.unsigned_abs()).or(two_way.then_some(100_000)))
 }
 
@@ -308,16 +308,16 @@ fn migration_tables(key: &str, raw: &RawChannel) -> Result<MigrationTables, Conf
     })
 }
 
-fn fuse(key: &str, raw: &RawChannel) -> Result<Option<FuseLimit>, ConfigProblem> {
+fn fuse(key: &str, raw: &RawChannel) -> Result<Option<DeleteGuardLimit>, ConfigProblem> {
     let Some(raw) = &raw.fuse else { return Ok(None) };
     let share = within(&format!("{key}.share"), raw.share, Percent(20), Percent(1), Percent(99))?;
     let rows = within(&format!("{key}.rows"), raw.rows, Count(10_000), Count(0), Count(1_000_000_000))?;
-    Ok(Some(FuseLimit { percent: share.0, rows: rows.0.unsigned_abs() }))
+    Ok(Some(DeleteGuardLimit { percent: share.0, rows: rows.0.unsigned_abs() }))
 }
 
 fn delay(key: &str, raw: &RawChannel, two_way: bool) -> Result<Option<Duration>, ConfigProblem> {
     let of = |field: &str| format!("{key}.{field}");
-    let Some(delay) = if_within(&of("delay"), raw.delay, Span::secs(1), Span::secs(30 * 86_400))? else {
+    let Some(delay) = within_if_set(&of("delay"), raw.delay, Span::secs(1), Span::secs(30 * 86_400))? else {
         return Ok(None);
     };
     if two_way {

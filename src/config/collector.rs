@@ -8,7 +8,7 @@ use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 
 use super::error::ConfigProblem;
 use super::raw::RawTracing;
-use super::security::{SecurityFile, named, resolve};
+use super::security::{SecurityFile, path_template, resolve};
 use super::template::{Lookup, Secret, Template};
 use super::units::{Count, within};
 
@@ -73,7 +73,8 @@ impl Tracing {
                 fix: "keep one of them".to_owned(),
             });
         }
-        let file = |key, path: &Option<String>| path.as_ref().map(|path| named(key, path)).transpose();
+        let file =
+            |key, path: &Option<String>| path.as_ref().map(|path| path_template(key, path)).transpose();
         Ok(Tracing {
             one_in: u32::try_from(one_in.0).ok().and_then(NonZeroU32::new).expect("within its range"),
             service,

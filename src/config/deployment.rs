@@ -4,19 +4,19 @@ mod deciders;
 mod failover;
 mod feeds;
 mod homes;
+mod paths;
 mod relay;
-mod start;
+mod startup_keys;
 mod transition;
-mod ways;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use weft_core::buffer::row_filter::RowFilter;
-use weft_core::instance::InstanceId;
-use weft_core::link::message::Pull;
-use weft_core::tables::TableFilter;
+use weft_core::capture::buffer::row_filter::RowFilter;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::tables::TableFilter;
+use weft_core::transport::link::message::Pull;
 use weft_mysql::connect::ApplyAccount;
 
 use super::access::{self, Account};
@@ -25,14 +25,14 @@ use super::channel::{Channel, Direction};
 use super::collector::{Collector, Tracing};
 use super::error::{ConfigError, ConfigProblem, known};
 use super::feed::{Feed, Sink};
+use super::filter_index::FilterIndex;
 use super::home::HomeOptions;
 use super::instance::Instance;
-use super::lines::line_of;
+use super::line_numbers::line_of;
 use super::node::{Node, NodeDefaults};
 use super::overlap::shared_glob;
 use super::raw::RawDeployment;
 use super::security::{AdminTlsFiles, Security, SecurityFiles};
-use super::sharing::Sharing;
 use super::template::{Secret, process_environment};
 
 /// Longest name of a cluster, site, instance, node or channel in bytes.
@@ -62,7 +62,7 @@ pub struct Deployment {
     pub tracing: Option<Tracing>,
     pub(super) security: Security,
     /// An index of the channels by their tables, for each instance (full name).
-    sharing: BTreeMap<String, Sharing<String>>,
+    sharing: BTreeMap<String, FilterIndex<String>>,
     /// For each channel: see [`Deployment::group`].
     pub(super) groups: BTreeMap<String, Arc<[String]>>,
 }
@@ -354,11 +354,11 @@ impl Deployment {
                 let what = format!("both listen at {}", new.peer);
                 return clash(new.peer_key(), other.peer_key(), what, port);
             }
-            if other.called_at() == new.called_at() {
-                let what = format!("other nodes would connect to both at {}", new.called_at());
+            if other.advertised_address() == new.advertised_address() {
+                let what = format!("other nodes would connect to both at {}", new.advertised_address());
                 return clash(
-                    new.called_at_key(),
-                    other.called_at_key(),
+                    new.advertised_address_key(),
+                    other.advertised_address_key(),
                     what,
                     "give each node its own address",
                 );

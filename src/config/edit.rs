@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use toml_edit::{DocumentMut, Item, TableLike};
 
-use super::lines::syntax_error;
+use super::line_numbers::syntax_error;
 use super::url::ServerUrl;
 
 /// The placeholder for a value that may hold a password. If it is sent back unchanged, the existing value is
@@ -144,7 +144,7 @@ pub fn remove_node(text: &str, id: &str) -> Result<String, EditError> {
 ///
 /// # Errors
 /// There is no such instance, or the text cannot be edited.
-pub fn name_server(text: &str, instance: &str, to: &str, stay: &[String]) -> Result<String, EditError> {
+pub fn set_first_server(text: &str, instance: &str, to: &str, stay: &[String]) -> Result<String, EditError> {
     let missing = || EditError::NoSuch { what: format!("instance {instance}"), known: instances(text) };
     let (site, short) = instance.split_once('.').ok_or_else(missing)?;
     let mut document = edit(text)?;
@@ -156,10 +156,10 @@ pub fn name_server(text: &str, instance: &str, to: &str, stay: &[String]) -> Res
         plain = plain.get_mut(part).and_then(toml::Value::as_table_mut).ok_or_else(missing)?;
     }
     let (key, value) = match (plain.get("url"), plain.get("urls").and_then(toml::Value::as_array)) {
-        (Some(toml::Value::String(url)), None) => ("url", led_to(url, to)?.into()),
+        (Some(toml::Value::String(url)), None) => ("url", with_host_port(url, to)?.into()),
         (None, Some(urls)) => {
             let urls: Vec<&str> = urls.iter().filter_map(toml::Value::as_str).collect();
-            ("urls", servers_behind(&urls, to, stay)?.into())
+            ("urls", servers_after_switch(&urls, to, stay)?.into())
         }
         _ => return Err(EditError::Unusual),
     };
@@ -173,11 +173,11 @@ pub fn name_server(text: &str, instance: &str, to: &str, stay: &[String]) -> Res
 }
 
 /// Returns the URL of the server at `to`, followed by the URLs of the servers in `stay`.
-fn servers_behind(urls: &[&str], to: &str, stay: &[String]) -> Result<Vec<String>, EditError> {
+fn servers_after_switch(urls: &[&str], to: &str, stay: &[String]) -> Result<Vec<String>, EditError> {
     let place =
         |url: &str| ServerUrl::parse("urls", url).map(|url| url.place()).map_err(|_| EditError::Unusual);
     let first = urls.first().ok_or(EditError::Unusual)?;
-    let new = led_to(first, to)?;
+    let new = with_host_port(first, to)?;
     let at = place(&new)?;
     let mut servers = Vec::from([new]);
     for url in urls {
@@ -193,8 +193,8 @@ fn servers_behind(urls: &[&str], to: &str, stay: &[String]) -> Result<Vec<String
 }
 
 /// Replaces the host and port of a URL, and keeps its account.
-fn led_to(url: &str, to: &str) -> Result<String, EditError> {
-    check_place(to)?;
+fn with_host_port(url: &str, to: &str) -> Result<String, EditError> {
+    check_host_port(to)?;
     let (account, _) = url.rsplit_once('@').ok_or(EditError::Unusual)?;
     Ok(format!("{account}@{to}"))
 }
@@ -203,7 +203,7 @@ fn led_to(url: &str, to: &str) -> Result<String, EditError> {
 ///
 /// # Errors
 /// `to` is not of the form `host:port`.
-pub fn check_place(to: &str) -> Result<(), EditError> {
+pub fn check_host_port(to: &str) -> Result<(), EditError> {
     let is_odd = to.contains(|c: char| c.is_whitespace() || c.is_control() || "@/".contains(c));
     match ServerUrl::parse("url", &format!("mysql://weft@{to}")) {
         Ok(_) if !is_odd => Ok(()),
@@ -363,13 +363,14 @@ mod tests {
     #[test]
     fn another_server_is_named_and_keeps_the_account() {
         let one = "[sites.sh.instances.main]\nurl = \"mysql://weft:${PW}@db1:3306\" # the first\nbuffer = \"1GiB\"\n";
-        let named = name_server(one, "sh.main", "db2:3307", &["db1:3306".to_owned()]).expect("changed");
+        let named = set_first_server(one, "sh.main", "db2:3307", &["db1:3306".to_owned()]).expect("changed");
         assert_eq!(named, one.replace("db1:3306", "db2:3307"));
-        assert_eq!(name_server(&named, "sh.main", "db2:3307", &[]).as_ref(), Ok(&named), "done twice");
+        assert_eq!(set_first_server(&named, "sh.main", "db2:3307", &[]).as_ref(), Ok(&named), "done twice");
         let several =
             "sites.sh.instances.main.urls = [\"mysql://a@db1\", \"mysql://b@db2\", \"mysql://c@db3:3306\"]\n";
-        let named =
-            |to: &str, stay: &str| name_server(several, "sh.main", to, &[stay.to_owned()]).expect("changed");
+        let named = |to: &str, stay: &str| {
+            set_first_server(several, "sh.main", to, &[stay.to_owned()]).expect("changed")
+        };
         assert!(named("db2:3306", "db3:3306").contains(r#"= ["mysql://b@db2", "mysql://c@db3:3306"]"#));
         assert!(named("db4:3306", "db1:3306").contains(r#"= ["mysql://a@db4:3306", "mysql://a@db1"]"#));
         for (instance, to, said) in [
@@ -379,7 +380,7 @@ mod tests {
             ("sh.main", "weft@db2:3306", "\"weft@db2:3306\" is not the address"),
             ("sh.main", "db 2:3306", "\"db 2:3306\" is not the address"),
         ] {
-            let error = name_server(one, instance, to, &[]).expect_err(said).to_string();
+            let error = set_first_server(one, instance, to, &[]).expect_err(said).to_string();
             assert!(error.starts_with(said), "{error}");
         }
     }

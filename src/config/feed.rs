@@ -3,15 +3,15 @@
 
 use std::path::{Path, PathBuf};
 
-use weft_core::feed::outbox::Routing;
-use weft_core::filter::transform::Transforms;
-use weft_core::tables::TableFilter;
+use weft_core::common::tables::TableFilter;
+use weft_core::outputs::feed::outbox::Routing;
+use weft_core::transport::filter::transform::Transforms;
 use weft_sinks::{SinkKind, SinkOptions};
 
 use super::channel::tables;
 use super::error::ConfigProblem;
 use super::raw::{RawFeed, RawFeedStart, RawSink};
-use super::security::{named, resolve};
+use super::security::{path_template, resolve};
 use super::template::read_secret;
 use super::template::{Secret, Template, process_environment};
 use super::transform;
@@ -91,7 +91,7 @@ impl Sink {
     pub(super) fn check(name: &str, raw: &RawSink) -> Result<Sink, ConfigProblem> {
         let key = format!("sinks.{name}");
         let file = |field: &str, path: &Option<String>| {
-            path.as_ref().map(|path| named(&format!("{key}.{field}"), path)).transpose()
+            path.as_ref().map(|path| path_template(&format!("{key}.{field}"), path)).transpose()
         };
         let topic = |field: &str, topic: &Option<String>, known: &[&str]| {
             topic.as_ref().map(|topic| check_topic(format!("{key}.{field}"), topic, known)).transpose()

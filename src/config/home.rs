@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use weft_core::home::{BUCKETS_MAX, BucketRule, BucketSet, KeyColumns, NotBuckets};
-use weft_core::instance::DirectionName;
-use weft_core::tables::TableName;
+use weft_core::cluster::home::{BUCKETS_MAX, BucketRule, BucketSet, KeyColumns, NotBuckets};
+use weft_core::common::instance::DirectionName;
+use weft_core::common::tables::TableName;
 
 use super::error::ConfigProblem;
 use super::raw::home::{RawBucketRule, RawHome};

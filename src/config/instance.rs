@@ -6,12 +6,12 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use weft_core::instance::InstanceId;
+use weft_core::common::instance::InstanceId;
 
 use super::archive::{BinlogArchive, BinlogListener};
 use super::error::{ConfigError, ConfigProblem};
 use super::raw::{RawApply, RawHeartbeat, RawInstance, RawInstanceTls, RawTlsMode};
-use super::security::named;
+use super::security::path_template;
 use super::template::{Lookup, Secret, Template, process_environment, read_secret};
 use super::units::{ByteSize, Span, within};
 use super::url::ServerUrl;
@@ -63,7 +63,11 @@ impl ApplySettings {
         }
         Ok(ApplySettings {
             user: Template::parse(&user_key, &raw.user)?,
-            password_file: raw.password_file.as_ref().map(|path| named(&file_key, path)).transpose()?,
+            password_file: raw
+                .password_file
+                .as_ref()
+                .map(|path| path_template(&file_key, path))
+                .transpose()?,
         })
     }
 }
@@ -140,7 +144,7 @@ impl Instance {
         raw: &RawInstance,
     ) -> Result<Instance, ConfigProblem> {
         let key = format!("sites.{site}.instances.{short}");
-        let urls = the_urls(&key, raw)?;
+        let urls = parse_urls(&key, raw)?;
         let of = |name: &str| format!("{key}.{name}");
         let buffer =
             within(&of("buffer"), raw.buffer, ByteSize::gib(64), ByteSize::mib(256), ByteSize::gib(1 << 20))?;
@@ -264,7 +268,7 @@ impl Instance {
 }
 
 /// Parses `url` or `urls`, and rejects a server that is listed twice.
-fn the_urls(key: &str, raw: &RawInstance) -> Result<Vec<ServerUrl>, ConfigProblem> {
+fn parse_urls(key: &str, raw: &RawInstance) -> Result<Vec<ServerUrl>, ConfigProblem> {
     let (url_key, texts) = match (&raw.url, raw.urls.as_deref()) {
         (Some(url), None) => (format!("{key}.url"), std::slice::from_ref(url)),
         (None, Some(urls)) if !urls.is_empty() => (format!("{key}.urls"), urls),

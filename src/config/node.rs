@@ -76,12 +76,12 @@ impl Node {
     }
 
     /// Returns the address to which other nodes connect.
-    pub fn called_at(&self) -> &Address {
+    pub fn advertised_address(&self) -> &Address {
         self.advertise.as_ref().unwrap_or(&self.peer)
     }
 
-    /// Returns the configuration key that sets [`Node::called_at`].
-    pub(super) fn called_at_key(&self) -> String {
+    /// Returns the configuration key that sets [`Node::advertised_address`].
+    pub(super) fn advertised_address_key(&self) -> String {
         let name = if self.advertise.is_some() { "advertise" } else { "peer" };
         format!("sites.{}.nodes.{}.{name}", self.site, self.id)
     }
@@ -89,7 +89,7 @@ impl Node {
     /// Returns the node's host, which shows whether two nodes share a machine. `None` if the node advertises
     /// a loopback address, which is the local end of a tunnel.
     pub(super) fn machine(&self) -> Option<&str> {
-        let address = self.called_at();
+        let address = self.advertised_address();
         match (address.is_loopback(), &self.advertise) {
             (true, Some(_)) => None,
             (true, None) => Some("localhost"),

@@ -1,32 +1,34 @@
 //! Set operations on table filters, which are lists of patterns such as `shop.*` and `!shop.audit`: overlap,
 //! difference and intersection. The results are approximate, and each function says in which way.
 
-use weft_core::tables::{TableFilter, TableName};
+use weft_core::common::tables::{TableFilter, TableName};
 
 /// Returns a pattern that proves that the filters overlap: either both have it, or one names a table in full
 /// that the other selects. Some overlaps are missed, but a reported one is always real.
 pub(super) fn shared_glob<'a>(a: &'a TableFilter, b: &'a TableFilter) -> Option<&'a str> {
-    let same = taking_in(a).find(|glob| {
+    let same = including_globs(a).find(|glob| {
         let wild = glob.contains(['*', '?']);
-        wild && b.globs.iter().any(|other| other == glob) && !takes_out(a, glob) && !takes_out(b, glob)
+        wild && b.globs.iter().any(|other| other == glob)
+            && !may_exclude_all(a, glob)
+            && !may_exclude_all(b, glob)
     });
     same.or_else(|| named_and_chosen(a, b)).or_else(|| named_and_chosen(b, a))
 }
 
-fn taking_in(filter: &TableFilter) -> impl Iterator<Item = &str> {
+fn including_globs(filter: &TableFilter) -> impl Iterator<Item = &str> {
     filter.globs.iter().map(String::as_str).filter(|glob| !glob.starts_with('!'))
 }
 
 /// Returns whether the filter's exclusions might remove everything that `glob` includes. That is impossible
 /// if every exclusion needs longer names than `glob` does, because the shortest names then remain.
-fn takes_out(filter: &TableFilter, glob: &str) -> bool {
+fn may_exclude_all(filter: &TableFilter, glob: &str) -> bool {
     let shortest = |text: &str| text.chars().filter(|&c| c != '*').count();
     let mut out = filter.globs.iter().filter_map(|other| other.strip_prefix('!'));
     out.any(|other| shortest(other) <= shortest(glob))
 }
 
 fn named_and_chosen<'a>(a: &'a TableFilter, b: &TableFilter) -> Option<&'a str> {
-    taking_in(a).find(|glob| {
+    including_globs(a).find(|glob| {
         let Some((schema, table)) = glob.split_once('.') else { return false };
         let name = TableName::new(schema, table);
         !glob.contains(['*', '?']) && a.chooses(&name) && b.chooses(&name)
@@ -38,7 +40,8 @@ fn named_and_chosen<'a>(a: &'a TableFilter, b: &TableFilter) -> Option<&'a str> 
 pub(super) fn may_share(a: &TableFilter, b: &TableFilter) -> bool {
     let out = || a.globs.iter().chain(&b.globs).filter_map(|glob| glob.strip_prefix('!'));
     let is_left = |one: &str, other: &str| !out().any(|out| covers(out, one) || covers(out, other));
-    taking_in(a).any(|one| taking_in(b).any(|other| meet(one, other) && is_left(one, other)))
+    including_globs(a)
+        .any(|one| including_globs(b).any(|other| globs_intersect(one, other) && is_left(one, other)))
 }
 
 /// Returns filters that together select what `a` selects and `b` does not, and possibly slightly more.
@@ -47,11 +50,13 @@ pub(super) fn without(a: &TableFilter, b: &TableFilter) -> Vec<TableFilter> {
         filter.globs.iter().filter(|glob| glob.starts_with('!')).cloned().collect()
     };
     let (out_of_a, out_of_b) = (out(a), out(b));
-    let more = taking_in(a).filter(|glob| !taking_in(b).any(|known| covers(known, glob))).map(str::to_owned);
+    let more = including_globs(a)
+        .filter(|glob| !including_globs(b).any(|known| covers(known, glob)))
+        .map(str::to_owned);
     let more: Vec<String> = more.collect();
     let mut parts = Vec::new();
     if !more.is_empty() {
-        let known = taking_in(b).map(|glob| format!("!{glob}"));
+        let known = including_globs(b).map(|glob| format!("!{glob}"));
         parts.push(TableFilter { globs: more.into_iter().chain(out_of_a.clone()).chain(known).collect() });
     }
     let let_in = out_of_b.iter().filter(|glob| !out_of_a.contains(glob)).map(|glob| glob[1..].to_owned());
@@ -66,8 +71,8 @@ pub(super) fn without(a: &TableFilter, b: &TableFilter) -> Vec<TableFilter> {
 /// other.
 pub(super) fn common(a: &TableFilter, b: &TableFilter) -> TableFilter {
     let within = |inner: &TableFilter, outer: &TableFilter| -> Vec<String> {
-        let is_in = |glob: &&str| taking_in(outer).any(|wide| covers(wide, glob));
-        taking_in(inner).filter(is_in).map(str::to_owned).collect()
+        let is_in = |glob: &&str| including_globs(outer).any(|wide| covers(wide, glob));
+        including_globs(inner).filter(is_in).map(str::to_owned).collect()
     };
     let out = a.globs.iter().chain(&b.globs).filter(|glob| glob.starts_with('!')).cloned();
     TableFilter { globs: within(a, b).into_iter().chain(within(b, a)).chain(out).collect() }
@@ -96,7 +101,7 @@ fn covers(wide: &str, glob: &str) -> bool {
 }
 
 /// Whether some text is matched by both globs.
-fn meet(a: &str, b: &str) -> bool {
+fn globs_intersect(a: &str, b: &str) -> bool {
     let (a, b) = (a.as_bytes(), b.as_bytes());
     // Dynamic programming from the ends: each cell says whether the two remaining suffixes match a common
     // text.

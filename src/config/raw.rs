@@ -13,11 +13,11 @@ use std::fmt;
 use serde::Deserialize;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, Deserializer, MapAccess, Visitor};
-use weft_core::ddl::DdlPolicy;
-use weft_core::delivery::Consistency;
+use weft_core::capture::ddl::DdlPolicy;
+use weft_core::transport::delivery::Consistency;
 
 use super::error::ConfigProblem;
-use super::lines::syntax_error;
+use super::line_numbers::syntax_error;
 use super::role::Role;
 use super::units::{ByteSize, Count, Percent, Span};
 

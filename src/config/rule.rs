@@ -4,11 +4,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use weft_core::delivery::Consistency;
+use weft_core::transport::delivery::Consistency;
 
 use super::error::ConfigProblem;
 use super::raw::{RawChannel, RawConflict, RawFallback, RawWebhook};
-use super::security::{SecurityFile, named, resolve};
+use super::security::{SecurityFile, path_template, resolve};
 use super::template::{Lookup, Secret, Template};
 use super::units::{Count, Span, within};
 
@@ -214,7 +214,7 @@ fn webhook_of(key: &str, raw: &RawWebhook, fallback: PlainRule) -> Result<Webhoo
     let small = |count: Count| u32::try_from(count.0).expect("within its range");
     Ok(Webhook {
         url: Secret::new(url),
-        ca: raw.ca.as_ref().map(|path| named(&of("ca"), path)).transpose()?,
+        ca: raw.ca.as_ref().map(|path| path_template(&of("ca"), path)).transpose()?,
         timeout: timeout.0,
         retries: small(retries),
         concurrency: small(concurrency),

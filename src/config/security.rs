@@ -61,18 +61,20 @@ pub struct SecurityFile {
 
 impl Security {
     pub(super) fn check(raw: &RawDeployment) -> Result<Security, ConfigProblem> {
-        let token = raw.token_file.as_ref().map(|path| named("token_file", path)).transpose()?;
+        let token = raw.token_file.as_ref().map(|path| path_template("token_file", path)).transpose()?;
         let tls = match &raw.tls {
-            Some(tls) => {
-                Some([named("tls.ca", &tls.ca)?, named("tls.cert", &tls.cert)?, named("tls.key", &tls.key)?])
-            }
+            Some(tls) => Some([
+                path_template("tls.ca", &tls.ca)?,
+                path_template("tls.cert", &tls.cert)?,
+                path_template("tls.key", &tls.key)?,
+            ]),
             None => None,
         };
         let admin = raw.admin.tls.as_ref().map(|tls| {
             Ok(AdminTemplates {
-                cert: named("admin.tls.cert", &tls.cert)?,
-                key: named("admin.tls.key", &tls.key)?,
-                ca: tls.ca.as_ref().map(|ca| named("admin.tls.ca", ca)).transpose()?,
+                cert: path_template("admin.tls.cert", &tls.cert)?,
+                key: path_template("admin.tls.key", &tls.key)?,
+                ca: tls.ca.as_ref().map(|ca| path_template("admin.tls.ca", ca)).transpose()?,
             })
         });
         Ok(Security { token, tls, admin: admin.transpose()? })
@@ -131,7 +133,7 @@ pub(super) fn resolve(path: &Template, file: &Path) -> Result<SecurityFile, Conf
     Ok(SecurityFile { key: path.key().to_owned(), path: path_of_file })
 }
 
-pub(super) fn named(key: &str, path: &str) -> Result<Template, ConfigProblem> {
+pub(super) fn path_template(key: &str, path: &str) -> Result<Template, ConfigProblem> {
     if path.is_empty() {
         return Err(ConfigProblem::Malformed {
             key: key.to_owned(),

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use weft_core::filter::transform::mask::Mask;
-use weft_core::filter::transform::parse::Expr;
-use weft_core::filter::transform::{Condition, Review, TableTransform, Transforms};
-use weft_core::tables::{TableFilter, TableName};
+use weft_core::common::tables::{TableFilter, TableName};
+use weft_core::transport::filter::transform::mask::Mask;
+use weft_core::transport::filter::transform::parse::Expr;
+use weft_core::transport::filter::transform::{Condition, Review, TableTransform, Transforms};
 
 use super::error::ConfigProblem;
 use super::raw::RawTransform;
@@ -100,7 +100,7 @@ fn transform(key: &str, raw: &RawTransform, tables: &TableFilter) -> Result<Tabl
         through: through.transpose()?,
         unmasked: unmasked.into_iter().map(|(column, _)| column.clone()).collect(),
     };
-    if let Some(new) = rename_table.as_ref().filter(|new| taken_out(tables, new)) {
+    if let Some(new) = rename_table.as_ref().filter(|new| is_excluded(tables, new)) {
         let cause = format!("the {owner}'s table patterns exclude {new}");
         return Err(malformed(of("rename_table"), cause, "a table name that is not excluded"));
     }
@@ -123,7 +123,7 @@ fn transform(key: &str, raw: &RawTransform, tables: &TableFilter) -> Result<Tabl
     })
 }
 
-fn taken_out(tables: &TableFilter, name: &TableName) -> bool {
+fn is_excluded(tables: &TableFilter, name: &TableName) -> bool {
     let out = tables.globs.iter().filter(|glob| glob.starts_with('!')).cloned();
     !TableFilter::new(out.chain(["*".to_owned()])).chooses(name)
 }

@@ -201,7 +201,7 @@ pub(super) fn within<T: Copy + PartialOrd + fmt::Display>(
 }
 
 /// Like [`within`], for a key that has no default.
-pub(super) fn if_within<T: Copy + PartialOrd + fmt::Display>(
+pub(super) fn within_if_set<T: Copy + PartialOrd + fmt::Display>(
     key: &str,
     value: Option<T>,
     least: T,

@@ -4,22 +4,22 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
-use weft_actors::board::Board;
 use weft_actors::copier::ports::{ComparedScope, CopyComparisons, CopyFuture, RepairProgress, TableRepair};
 use weft_actors::node::fill::CopyError;
-use weft_core::copy::deletes::{DeletedBy, SurplusRows};
-use weft_core::copy::job::TableJob;
-use weft_core::instance::DirectionName;
-use weft_core::repair::Authority;
-use weft_core::tables::TableName;
-use weft_core::verify::SurveyCursor;
+use weft_actors::shared_cell::SharedCell;
+use weft_core::apply::copy::deletes::{DeletedBy, SurplusRows};
+use weft_core::apply::copy::job::TableJob;
+use weft_core::apply::repair::Authority;
+use weft_core::apply::verify::ComparisonCursor;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::tables::TableName;
 
 use super::route::CopyRoute;
 use super::surplus::DeleteScope;
 use crate::repair::keyless::compare_whole;
-use crate::repair::mend::{MendTerms, TableMender};
 use crate::repair::report::RepairKey;
 use crate::repair::sites::{ComparisonResult, RepairError, RepairSites};
+use crate::repair::table_repair::{RepairTerms, TableRepairer};
 use crate::repair::{barrier, findings};
 use crate::verify::survey::Survey;
 
@@ -95,7 +95,7 @@ impl CopyComparisons for RouteComparisons<'_> {
         &'a self,
         table: &'a TableName,
         ranks: Vec<usize>,
-        progress: Board<RepairProgress>,
+        progress: SharedCell<RepairProgress>,
     ) -> CopyFuture<'a, Box<dyn TableRepair + 'a>> {
         let report = move |key: RepairKey| {
             progress.update(|progress| match key.repaired {
@@ -104,27 +104,27 @@ impl CopyComparisons for RouteComparisons<'_> {
             });
         };
         let (channel, authority) = (&self.route.channel.name, Authority::Ranked(ranks));
-        let terms = MendTerms { channel, who: WHO, authority, applies: true };
+        let terms = RepairTerms { channel, who: WHO, authority, applies: true };
         async move {
             let scope = self.route.scope(table)?;
-            let mender = TableMender::open(self.sites, scope, terms, report).await?;
-            Ok(Box::new(mender) as Box<dyn TableRepair + 'a>)
+            let repairer = TableRepairer::open(self.sites, scope, terms, report).await?;
+            Ok(Box::new(repairer) as Box<dyn TableRepair + 'a>)
         }
         .boxed()
     }
 }
 
-impl TableRepair for TableMender<'_> {
+impl TableRepair for TableRepairer<'_> {
     fn missing_column(&self) -> Option<(&str, &str)> {
         self.lacking()
     }
 
-    fn adapt(&self, cursor: &mut SurveyCursor) {
+    fn adapt(&self, cursor: &mut ComparisonCursor) {
         self.aim(cursor);
     }
 
-    fn next_stretch<'a>(&'a mut self, cursor: &'a mut SurveyCursor) -> CopyFuture<'a, Option<u64>> {
-        self.mend_stretch(cursor).map_err(CopyError::from).boxed()
+    fn next_stretch<'a>(&'a mut self, cursor: &'a mut ComparisonCursor) -> CopyFuture<'a, Option<u64>> {
+        self.repair_next_range(cursor).map_err(CopyError::from).boxed()
     }
 }
 

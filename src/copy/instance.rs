@@ -1,14 +1,14 @@
 //! Opens a copy's session on the right server of an instance, including after a failover that left a gap.
 
 use weft_actors::node::fill::CopyError;
-use weft_actors::node::post::Post;
+use weft_actors::node::instance_worker::InstanceWorker;
 use weft_mysql::apply::table_session::TableSession;
 use weft_mysql::servers::Servers;
 
 /// An instance that this node serves.
 #[derive(Clone, Copy)]
 pub struct ServedInstance<'a> {
-    pub post: &'a Post,
+    pub worker: &'a InstanceWorker,
     pub servers: &'a Servers,
 }
 
@@ -22,8 +22,8 @@ impl ServedInstance<'_> {
     /// # Errors
     /// No primary is known, or it does not respond.
     pub async fn open(self) -> Result<TableSession, CopyError> {
-        let Post { instance, captured, .. } = self.post;
-        let is_at_gap = captured.as_ref().is_some_and(|captured| captured.args.board.get().is_at_gap());
+        let InstanceWorker { instance, captured, .. } = self.worker;
+        let is_at_gap = captured.as_ref().is_some_and(|captured| captured.args.status_cell.get().is_at_gap());
         let endpoint = match !self.servers.is_one() && (is_at_gap || !self.servers.is_known()) {
             true => self.servers.reached().await,
             false => Some(self.servers.primary().endpoint),

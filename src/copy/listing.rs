@@ -3,8 +3,8 @@
 
 use weft_actors::copier::sites::TableQuestion;
 use weft_actors::node::fill::CopyError;
-use weft_core::ddl::tools::listed::HelperFinder;
-use weft_core::tables::{TableFilter, TableName};
+use weft_core::capture::ddl::online_tools::helper_finder::HelperFinder;
+use weft_core::common::tables::{TableFilter, TableName};
 
 use super::plan::CopyPlanner;
 

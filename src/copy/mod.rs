@@ -1,5 +1,5 @@
 //! Plans copies for `start = "copy"` and `weft copy`, and connects the [copier](weft_actors::copier) to the
-//! configuration and the database servers. The decisions are in [`weft_core::copy`].
+//! configuration and the database servers. The decisions are in [`weft_core::apply::copy`].
 //!
 //! | Module | Purpose |
 //! |---|---|
@@ -7,7 +7,7 @@
 //! | `listing` | Lists the source tables to copy. |
 //! | `route` | Works out how other channels affect the copy of a table. |
 //! | `surplus` | Counts the rows that a job would delete. |
-//! | `questions` | Runs the planner's requests on a server. |
+//! | `table_requests` | Runs the planner's requests on a server. |
 //! | `instance` | Chooses the server of an instance. |
 //! | `ports`, `comparisons` | Implement the copier's ports. |
 //! | `blocked` | Names the stopped or paused direction that blocks a copy. |
@@ -18,6 +18,6 @@ pub mod instance;
 pub mod listing;
 pub mod plan;
 mod ports;
-pub mod questions;
 pub mod route;
 pub mod surplus;
+pub mod table_requests;

@@ -9,16 +9,16 @@ use weft_actors::copier::sites::{
     CopyRequest, CopySites, DirectionRequest, INSPECTED_AT_ONCE, TableQuestion, moved,
 };
 use weft_actors::node::fill::CopyError;
-use weft_core::copy::create::{create_statement, may_be_garbled};
-use weft_core::copy::deletes::SurplusRows;
-use weft_core::copy::job::{CopyTerms, Inspection, TableJob};
-use weft_core::copy::moves::TableMoves;
-use weft_core::copy::order::CopyOptions;
-use weft_core::copy::pair::TablePair;
-use weft_core::copy::safety::keyless_fan_in;
-use weft_core::scn::Scn;
-use weft_core::tables::{TableFilter, TableName, WEFT_SCHEMA};
-use weft_core::time::Micros;
+use weft_core::apply::copy::create::{create_statement, may_be_garbled};
+use weft_core::apply::copy::deletes::SurplusRows;
+use weft_core::apply::copy::job::{CopyConditions, Inspection, TableJob};
+use weft_core::apply::copy::moves::TableMoves;
+use weft_core::apply::copy::options::CopyOptions;
+use weft_core::apply::copy::pair::TablePair;
+use weft_core::apply::copy::safety::keyless_fan_in;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::{TableFilter, TableName, WEFT_SCHEMA};
+use weft_core::common::time::Micros;
 
 use super::route::CopyRoute;
 
@@ -174,7 +174,7 @@ impl CopyPlanner<'_> {
         Ok(pairs)
     }
 
-    fn job(self, pair: &TablePair, terms: CopyTerms) -> PlannedJob {
+    fn job(self, pair: &TablePair, terms: CopyConditions) -> PlannedJob {
         let rows = (pair.source.rows, pair.target.as_ref().map(|target| target.rows));
         let job = TableJob::plan(pair.table.clone(), pair.into.clone(), rows, terms);
         let (refused, target_rows) = (pair.obstacle(&self.route.direction.to), rows.1.unwrap_or_default());

@@ -2,14 +2,14 @@
 
 use futures::{FutureExt, TryFutureExt};
 use weft_actors::copier::ports::{CopyFuture, CopyPlans, CopySession, CopyTarget, CopyTopology};
-use weft_core::copy::chunk::ChunkSize;
-use weft_core::copy::job::{CopyTerms, TableJob};
-use weft_core::copy::moves::TableMoves;
-use weft_core::copy::pair::TablePair;
-use weft_core::filter::transform::Transforms;
-use weft_core::instance::DirectionName;
-use weft_core::scn::Scn;
-use weft_core::tables::{TableFilter, TableName};
+use weft_core::apply::copy::chunk::ChunkSize;
+use weft_core::apply::copy::job::{CopyConditions, TableJob};
+use weft_core::apply::copy::moves::TableMoves;
+use weft_core::apply::copy::pair::TablePair;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::{TableFilter, TableName};
+use weft_core::transport::filter::transform::Transforms;
 
 use super::instance::ServedInstance;
 use super::plan::CopyPlanner;
@@ -56,7 +56,7 @@ impl CopyTopology for CopyRoute<'_> {
         CopyRoute::is_called(*self, table, name)
     }
 
-    fn terms(&self, table: &TableName) -> CopyTerms {
+    fn terms(&self, table: &TableName) -> CopyConditions {
         CopyRoute::terms(*self, table)
     }
 

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use weft_core::copy::job::CopyTerms;
-use weft_core::copy::safety::hides_data;
-use weft_core::filter::transform::TableTransform;
-use weft_core::instance::DirectionName;
-use weft_core::tables::{TableFilter, TableName, may_be_chosen};
+use weft_core::apply::copy::job::CopyConditions;
+use weft_core::apply::copy::safety::hides_data;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::tables::{TableFilter, TableName, may_be_chosen};
+use weft_core::transport::filter::transform::TableTransform;
 
 use crate::config::{Channel, Deployment, Direction};
 use crate::repair::scope::TableScope;
@@ -95,10 +95,10 @@ impl<'a> CopyRoute<'a> {
         TableScope::of(self.deployment, &self.channel.name, &at_first)
     }
 
-    pub fn terms(self, table: &TableName) -> CopyTerms {
+    pub fn terms(self, table: &TableName) -> CopyConditions {
         let is_shared = self.bringing(&self.direction.to, &self.target_of(table)).len() > 1;
         let is_fan_in = is_shared && !self.channel.is_two_way() && self.scope(table).is_err();
-        CopyTerms { is_shared, is_fan_in, source_yields: false }
+        CopyConditions { is_shared, is_fan_in, source_yields: false }
     }
 
     /// Whether the target's rows come only from this source, and are replicated no further. Otherwise a row

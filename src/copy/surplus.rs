@@ -2,8 +2,8 @@
 
 use futures::{FutureExt, StreamExt, stream};
 use tokio::time::{Instant, timeout_at};
-use weft_core::copy::deletes::{DeletedBy, SurplusRows};
-use weft_core::copy::job::TableJob;
+use weft_core::apply::copy::deletes::{DeletedBy, SurplusRows};
+use weft_core::apply::copy::job::TableJob;
 
 use super::plan::PlannedJob;
 use super::route::CopyRoute;
@@ -105,7 +105,7 @@ async fn preview_one(
     let Ok(scope) = DeleteScope::of(route, &planned.job) else { return };
     let (source_rows, target_rows) = (planned.job.rows_expected, planned.target_rows);
     for (loser, instance) in scope.losers(DeletedBy::Comparison) {
-        let (table_rows, right_rows) = match instance {
+        let (table_rows, authoritative_rows) = match instance {
             _ if instance == route.direction.to => (target_rows, source_rows),
             _ if instance == route.direction.from => (source_rows, target_rows),
             _ => (source_rows, source_rows),
@@ -124,7 +124,7 @@ async fn preview_one(
                 instance.to_owned(),
                 (count.surplus, count.examined),
                 table_rows,
-                right_rows,
+                authoritative_rows,
             ),
         });
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 
-use weft_core::gossip::key::{GossipKey, KeyRing};
+use weft_core::cluster::gossip::key::{GossipKey, KeyRing};
 
 /// Provides the current keys. It is called for each datagram.
 pub trait KeySource: Send + Sync + 'static {
@@ -51,7 +51,7 @@ impl LearnedKeys {
     /// Generates this node's key.
     pub fn draw() -> LearnedKeys {
         let secret = rand::random();
-        let ring = Arc::new(KeyRing { own: GossipKey::from_chance(&secret), others: Vec::new() });
+        let ring = Arc::new(KeyRing { own: GossipKey::from_random_bytes(&secret), others: Vec::new() });
         LearnedKeys { secret, learned: RwLock::new(Learned { by_node: BTreeMap::new(), ring }) }
     }
 
@@ -66,7 +66,7 @@ impl LearnedKeys {
         if learned.by_node.insert(node.to_owned(), secret) == Some(secret) {
             return;
         }
-        let others = learned.by_node.values().map(GossipKey::from_chance).collect();
+        let others = learned.by_node.values().map(GossipKey::from_random_bytes).collect();
         learned.ring = Arc::new(KeyRing { own: learned.ring.own.clone(), others });
     }
 }

@@ -2,7 +2,7 @@
 //! UDP, on the port of the peer address.
 //!
 //! The crate chitchat spreads the state. Its messages go through [`socket`], which authenticates them and
-//! splits them into datagrams that are small enough for any network. `weft_core::gossip::roll` decides which
+//! splits them into datagrams that are small enough for any network. `weft_core::cluster::gossip::liveness` decides which
 //! nodes are alive, from the heartbeats that arrive.
 
 use std::collections::BTreeSet;
@@ -15,8 +15,8 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use weft_actors::task;
-use weft_core::gossip::roll::{Conflict, Members, Place};
-use weft_core::gossip::said::NodeAnnouncement;
+use weft_core::cluster::gossip::announcement::NodeAnnouncement;
+use weft_core::cluster::gossip::liveness::{DuplicateNodeId, Members, NodeLocation};
 
 use self::keys::KeySource;
 use self::socket::Wire;
@@ -35,7 +35,7 @@ pub struct GossipConfig {
     /// This node's id, unique in the whole deployment.
     pub node: String,
     /// The node's site and addresses. Other nodes reach it at `place.peer`, over TCP and UDP.
-    pub place: Place,
+    pub place: NodeLocation,
     /// The node's start time in microseconds since the Unix epoch. It must be greater at each start.
     pub generation: u64,
     /// The peer address on which the node listens.
@@ -67,8 +67,8 @@ pub enum GossipError {
 pub struct Gossip {
     address: SocketAddr,
     members: watch::Receiver<Arc<Members>>,
-    conflicts: watch::Receiver<Option<Conflict>>,
-    said: watch::Sender<NodeAnnouncement>,
+    conflicts: watch::Receiver<Option<DuplicateNodeId>>,
+    announcement: watch::Sender<NodeAnnouncement>,
     left_out: watch::Sender<BTreeSet<String>>,
     stopping: CancellationToken,
     task: JoinHandle<()>,
@@ -97,10 +97,10 @@ impl Gossip {
     fn over(wire: Arc<dyn Wire>, address: SocketAddr, config: GossipConfig) -> Gossip {
         let (members, members_seen) = watch::channel(Arc::default());
         let (conflicts, conflicts_seen) = watch::channel(None);
-        let (said, to_say) = watch::channel(NodeAnnouncement::default());
+        let (announcement, to_say) = watch::channel(NodeAnnouncement::default());
         let (left_out, to_leave_out) = watch::channel(BTreeSet::new());
         let stopping = CancellationToken::new();
-        let speaker = run::Speaker {
+        let gossip_task = run::GossipTask {
             config,
             address,
             wire,
@@ -110,8 +110,16 @@ impl Gossip {
             conflicts,
             stopping: stopping.clone(),
         };
-        let task = task::spawn(task::vital("gossip", speaker.run()));
-        Gossip { address, members: members_seen, conflicts: conflicts_seen, said, left_out, stopping, task }
+        let task = task::spawn(task::vital("gossip", gossip_task.run()));
+        Gossip {
+            address,
+            members: members_seen,
+            conflicts: conflicts_seen,
+            announcement,
+            left_out,
+            stopping,
+            task,
+        }
     }
 
     /// Returns the listening address, with the actual port if port 0 was requested.
@@ -127,15 +135,15 @@ impl Gossip {
 
     /// Reports another live node that has this node's id and started earlier. This node must then exit, with
     /// the conflict as its error.
-    pub fn conflicts(&self) -> watch::Receiver<Option<Conflict>> {
+    pub fn conflicts(&self) -> watch::Receiver<Option<DuplicateNodeId>> {
         self.conflicts.clone()
     }
 
     /// Replaces the state that this node announces to all others.
-    pub fn say(&self, said: NodeAnnouncement) {
-        self.said.send_if_modified(|known| {
-            let is_new = *known != said;
-            *known = said;
+    pub fn say(&self, announcement: NodeAnnouncement) {
+        self.announcement.send_if_modified(|known| {
+            let is_new = *known != announcement;
+            *known = announcement;
             is_new
         });
     }

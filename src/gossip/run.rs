@@ -14,8 +14,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use tokio_util::sync::CancellationToken;
 use weft_actors::metrics;
-use weft_core::gossip::roll::{Conflict, Members, NodeRun, Place, Roll, Sighting};
-use weft_core::gossip::said::NodeAnnouncement;
+use weft_core::cluster::gossip::announcement::NodeAnnouncement;
+use weft_core::cluster::gossip::liveness::{
+    DuplicateNodeId, FailureDetector, Members, NodeLocation, NodeObservation, NodeRun,
+};
 
 use super::GossipConfig;
 use super::seeds::{SeedAddresses, look_up, look_up_for_ever};
@@ -43,7 +45,7 @@ const ADMIN: &str = "admin";
 const LEAVING: &str = "leaving";
 
 /// The task behind [`super::Gossip`].
-pub(super) struct Speaker {
+pub(super) struct GossipTask {
     pub(super) config: GossipConfig,
     /// The address on which the node listens.
     pub(super) address: SocketAddr,
@@ -52,11 +54,11 @@ pub(super) struct Speaker {
     /// The ids of the removed nodes.
     pub(super) to_leave_out: watch::Receiver<BTreeSet<String>>,
     pub(super) members: watch::Sender<Arc<Members>>,
-    pub(super) conflicts: watch::Sender<Option<Conflict>>,
+    pub(super) conflicts: watch::Sender<Option<DuplicateNodeId>>,
     pub(super) stopping: CancellationToken,
 }
 
-impl Speaker {
+impl GossipTask {
     pub(super) async fn run(mut self) {
         let (found, seeds) = watch::channel(SeedAddresses::new());
         let looking_up = look_up_for_ever(self.config.seeds.clone(), found);
@@ -125,7 +127,7 @@ impl Speaker {
         let chitchat = spawn_chitchat(self.chitchat(&run), pairs, &transport).await?;
         let broken = chitchat.termination_watcher();
         tokio::pin!(broken);
-        let mut roll = Roll::new(run.clone());
+        let mut roll = FailureDetector::new(run.clone());
         let mut looks = interval(LOOK_EVERY);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let began = Instant::now();
@@ -178,7 +180,7 @@ impl Speaker {
         }
     }
 
-    fn publish(&self, mut members: Members, conflict: Option<Conflict>) {
+    fn publish(&self, mut members: Members, conflict: Option<DuplicateNodeId>) {
         let left_out = self.to_leave_out.borrow().clone();
         members.retain(|id, _| *id == self.config.node || !left_out.contains(id));
         let alive = members.values().filter(|member| member.alive).count();
@@ -234,8 +236,8 @@ fn reaches(from: SocketAddr, to: SocketAddr) -> bool {
     from.is_ipv6() == to.is_ipv6() || from.ip() == Ipv6Addr::UNSPECIFIED
 }
 
-fn place_pairs(place: &Place) -> Vec<(String, String)> {
-    let Place { site, zone, peer, admin } = place;
+fn place_pairs(place: &NodeLocation) -> Vec<(String, String)> {
+    let NodeLocation { site, zone, peer, admin } = place;
     [(SITE, site), (ZONE, zone), (PEER, peer), (ADMIN, admin)]
         .map(|(key, value)| (key.to_owned(), value.clone()))
         .into()
@@ -257,16 +259,16 @@ fn tell(own: &mut NodeState, told: &mut BTreeMap<String, String>, pairs: &BTreeM
 
 /// Returns what chitchat knows of one incarnation of a node, or `None` until its site and address have
 /// arrived.
-fn sighting(state: &NodeState) -> Option<Sighting> {
+fn sighting(state: &NodeState) -> Option<NodeObservation> {
     let id = state.chitchat_id();
     let text = |key: &str| state.get(key).map(str::to_owned);
-    let place = Place {
+    let place = NodeLocation {
         site: text(SITE)?,
         zone: text(ZONE).unwrap_or_default(),
         peer: text(PEER)?,
         admin: text(ADMIN).unwrap_or_default(),
     };
-    Some(Sighting {
+    Some(NodeObservation {
         run: NodeRun {
             id: id.node_id.to_string(),
             generation: id.generation_id,
@@ -275,7 +277,7 @@ fn sighting(state: &NodeState) -> Option<Sighting> {
         beat: beat(state)?,
         leaving: state.get(LEAVING).is_some(),
         place,
-        said: NodeAnnouncement::from_pairs(state.key_values()),
+        announcement: NodeAnnouncement::from_pairs(state.key_values()),
     })
 }
 

@@ -15,8 +15,8 @@ use futures::future::BoxFuture;
 use tokio::net::UdpSocket;
 use tokio::time::Instant;
 use weft_actors::metrics;
-use weft_core::gossip::exchange::{Exchange, Received};
-use weft_core::gossip::packet::{Life, Refused};
+use weft_core::cluster::gossip::exchange::{DatagramExchange, Received};
+use weft_core::cluster::gossip::packet::{IncarnationId, PacketRejection};
 
 use super::keys::KeySource;
 
@@ -67,14 +67,19 @@ pub(super) struct SealedTransport {
 impl Transport for SealedTransport {
     async fn open(&self, _listen: SocketAddr) -> anyhow::Result<Box<dyn Socket>> {
         // The counters start at zero, so that Prometheus sees their first increase.
-        for cause in [Refused::Malformed, Refused::Version(0), Refused::Forged, Refused::Stale] {
+        for cause in [
+            PacketRejection::Malformed,
+            PacketRejection::Version(0),
+            PacketRejection::Forged,
+            PacketRejection::Stale,
+        ] {
             refused(cause).increment(0);
         }
         Ok(Box::new(Sealed {
             wire: self.wire.clone(),
             keys: self.keys.clone(),
             // The id 0 is reserved for an unknown incarnation.
-            exchange: Exchange::new(Life(rand::random::<u64>().max(1))),
+            exchange: DatagramExchange::new(IncarnationId(rand::random::<u64>().max(1))),
             began: Instant::now(),
             buffer: vec![0; READ_BYTES],
             complained: None,
@@ -85,7 +90,7 @@ impl Transport for SealedTransport {
 struct Sealed {
     wire: Arc<dyn Wire>,
     keys: Arc<dyn KeySource>,
-    exchange: Exchange,
+    exchange: DatagramExchange,
     began: Instant,
     buffer: Vec<u8>,
     complained: Option<Instant>,
@@ -127,11 +132,11 @@ impl Sealed {
         match self.exchange.receive(now, &self.keys.ring(), from, &self.buffer[..bytes]) {
             Ok(Received::Message(message)) => match ChitchatMessage::deserialize(&mut &message[..]) {
                 Ok(message) => return Some(message),
-                Err(_) => self.refuse(from, Refused::Malformed),
+                Err(_) => self.refuse(from, PacketRejection::Malformed),
             },
             Ok(Received::Answer(datagram)) => self.post(from, &datagram).await,
             Ok(Received::Outdated(datagram)) => {
-                self.refuse(from, Refused::Stale);
+                self.refuse(from, PacketRejection::Stale);
                 self.post(from, &datagram).await;
             }
             Ok(Received::Nothing) => {}
@@ -146,11 +151,12 @@ impl Sealed {
         }
     }
 
-    fn refuse(&mut self, from: SocketAddr, cause: Refused) {
+    fn refuse(&mut self, from: SocketAddr, cause: PacketRejection) {
         refused(cause).increment(1);
         // Late or duplicate datagrams are normal. So is an unknown key, if a restarted node has not sent its
         // new one yet.
-        let is_usual = cause == Refused::Stale || cause == Refused::Forged && !self.keys.are_shared();
+        let is_usual =
+            cause == PacketRejection::Stale || cause == PacketRejection::Forged && !self.keys.are_shared();
         if is_usual || self.complained.is_some_and(|at| at.elapsed() < COMPLAIN_EVERY) {
             return;
         }
@@ -159,6 +165,6 @@ impl Sealed {
     }
 }
 
-fn refused(cause: Refused) -> Counter {
+fn refused(cause: PacketRejection) -> Counter {
     metrics::GOSSIP_REFUSED.counter(&[("reason", cause.as_str())])
 }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use weft_actors::status::{ChannelState, ChannelStatus, SourceRole, StatusReport};
-use weft_core::scn::Scn;
+use weft_core::common::scn::Scn;
 
 use super::report::HistoryEventKind::{Failover, Pause, Recovery, Stop};
 use super::report::{HistoryEvent, HistoryPoint};

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 use weft_actors::binlog::args::ReplicatorArgs;
-use weft_actors::node::post::Post;
-use weft_core::buffer::frame;
-use weft_core::channel::auto_increment::{AutoIncrementSeries, AutoIncrementWatch, ForeignValue};
-use weft_core::scn::Scn;
-use weft_core::tables::TableName;
-use weft_core::transaction::Transaction;
+use weft_actors::node::instance_worker::InstanceWorker;
+use weft_core::capture::buffer::frame;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableName;
+use weft_core::common::transaction::Transaction;
+use weft_core::transport::channel::auto_increment::{AutoIncrementSeries, AutoIncrementWatch, ForeignValue};
 use weft_mysql::auto_increment;
 use weft_mysql::servers::Servers;
 
@@ -24,8 +24,8 @@ const SAMPLE_BYTES: usize = 1 << 20;
 const SHOWN_FOR: Duration = Duration::from_secs(600);
 
 /// Checks the instance's inserts for as long as the configuration is in use.
-pub async fn keep_looking(runtime: &Runtime, post: &Post) {
-    let (Some(captured), instance) = (&post.captured, &post.instance) else { return };
+pub async fn keep_looking(runtime: &Runtime, worker: &InstanceWorker) {
+    let (Some(captured), instance) = (&worker.captured, &worker.instance) else { return };
     let channels = runtime.neighbours.deployment.channels.values();
     let shared =
         channels.filter(|channel| channel.is_two_way() && channel.instances().any(|end| end == instance));
@@ -38,7 +38,7 @@ pub async fn keep_looking(runtime: &Runtime, post: &Post) {
     loop {
         sleep(LOOK_EVERY).await;
         let frames = sampler.sample();
-        if post.is_served()
+        if worker.is_served()
             && let Ok(Some((series, found))) = timeout(REPLY_MAX, sampler.check(&frames)).await
         {
             for value in found {

@@ -2,7 +2,7 @@
 
 use weft_actors::ports::{BufferError, StoreError};
 use weft_actors::site::GroupError;
-use weft_core::gossip::roll::Conflict;
+use weft_core::cluster::gossip::liveness::DuplicateNodeId;
 
 use crate::admin::AdminError;
 use crate::config::ConfigError;
@@ -32,7 +32,7 @@ pub enum NodeError {
     Group(#[from] GroupError),
     /// Another running node has the same id as this one.
     #[error("{0}")]
-    Twin(Box<Conflict>),
+    Twin(Box<DuplicateNodeId>),
     #[error(transparent)]
     Broken(#[from] weft_actors::task::BrokenTask),
     #[error("{0}")]

@@ -12,7 +12,7 @@
 //! | `runtime` | Everything that depends on the configuration. It is rebuilt for each one. |
 //! | `peers` | Joins the cluster, and forwards requests to the node that serves an instance. |
 //! | `configuration` | Changes the configuration of all nodes. |
-//! | `vitals` | Metrics that are measured at each scrape, or reported by a command. |
+//! | `node_metrics` | Metrics that are measured at each scrape, or reported by a command. |
 //! | `operators` | Operators' commands, queries and comparisons. |
 //! | `feeds` | Streams feeds to clients, and publishes them to sinks. |
 //! | `homes` | Home maps, their moves, and misrouted writes. |
@@ -21,30 +21,30 @@
 //! | `alerting` | Sends alerts. |
 //! | `recording` | Records the last day's history for the console. |
 //! | `auto_increment` | Reports an instance that generates another site's AUTO_INCREMENT values. |
-//! | `hazards` | Reports cascades that make sites differ without stopping replication. |
-//! | `reach` | Checks whether the node can reach its databases and the other sites. |
-//! | `answers` | Dispatches the requests of other nodes. |
+//! | `unlogged_cascades` | Reports cascades that make sites differ without stopping replication. |
+//! | `connectivity` | Checks whether the node can reach its databases and the other sites. |
+//! | `dispatch` | Dispatches the requests of other nodes. |
 
 mod alerting;
-mod answers;
 mod archive;
 mod auto_increment;
 mod configuration;
+mod connectivity;
+mod dispatch;
 pub mod error;
 mod feeds;
-mod hazards;
 mod homes;
 mod neighbours;
+mod node_metrics;
 mod operators;
 mod peers;
 mod preflight;
-mod reach;
 mod recording;
 mod rpc;
 mod runtime;
 pub mod serving;
+mod unlogged_cascades;
 mod view;
-mod vitals;
 pub mod wall_clock;
 
 use std::sync::Arc;
@@ -58,52 +58,52 @@ use weft_actors::link::calls::PeerCalls;
 use weft_actors::link::loopback::LoopbackPeers;
 use weft_actors::link::server::LinkServer;
 use weft_actors::node::facts::gather;
-use weft_actors::node::seat::{Seat, WhereIs};
+use weft_actors::node::membership::{PeerAddressOf, SiteMembership};
 use weft_actors::ports::{Clock, Peers};
 use weft_actors::site::Group;
 use weft_actors::task;
-use weft_core::gossip::roll::Conflict;
-use weft_core::link::handshake::Own;
+use weft_core::cluster::gossip::liveness::DuplicateNodeId;
+use weft_core::transport::link::handshake::LocalIdentity;
 
 use crate::admin::{self, AdminTls};
 use crate::config::{ConfigError, Deployment};
 use crate::peer::connect::TcpPeers;
 use crate::peer::listener::PeerListener;
 use crate::peer::security::PeerSecurity;
-use crate::service;
-use answers::NodeAnswers;
+use crate::systemd;
 use archive::NodeArchives;
-use configuration::editions;
 use configuration::first_start::FirstStarts;
-use configuration::settings::{self, Beginning, ClusterSettings};
-use configuration::trial::Trial;
+use configuration::settings::{self, ClusterSettings, StartupConfiguration};
+use configuration::trial::ConfigurationTrial;
+use configuration::version_sync;
+use connectivity::BackgroundTasks;
+use dispatch::RequestDispatcher;
 use error::NodeError;
 use feeds::NodeFeeds;
 use homes::NodeHomes;
 use neighbours::clocks::Clocks;
-use neighbours::heard::{Heard, NewsBoards};
+use neighbours::reports::{PeerReports, SharedNews};
+use node_metrics::NodeMetrics;
 use operators::audit::AuditLog;
+use operators::channel_commands::Orders;
 use operators::conflicts::ConflictLogs;
 use operators::copy::NodeCopies;
+use operators::drain::NodeDrains;
 use operators::insights::NodeInsights;
 use operators::instances::InstanceQueries;
 use operators::migrations::NodeMigrations;
-use operators::orders::Orders;
 use operators::repair::NodeRepairs;
-use operators::seats::Seats;
 use operators::switchover::NodeSwitchovers;
 use operators::verify::Comparisons;
 use peers::forward::InstanceRouter;
 use peers::keys::GossipKeys;
-use peers::{facts, join};
-use reach::Looking;
+use peers::{announce, join};
 use rpc::Rpc;
 use runtime::{CurrentRuntime, Runtime};
 use serving::context::NodeContext;
 use serving::store;
-use view::asking;
+use view::polling;
 use view::status::NodeState;
-use vitals::Vitals;
 use wall_clock::WallClock;
 use weft_storage::data::DataDir;
 
@@ -114,7 +114,7 @@ const OPEN_AGAIN_AFTER: Duration = Duration::from_secs(3);
 /// At shutdown, spans that are not sent within this time are dropped.
 const TRACES_WITHIN: Duration = Duration::from_secs(1);
 /// How long a node with an empty data directory waits to receive its site's configuration.
-const SITE_SPEAKS_WITHIN: Duration = Duration::from_secs(5);
+const SITE_CONFIGURATION_WAIT: Duration = Duration::from_secs(5);
 
 /// Runs the node until SIGTERM or SIGINT, then drains it.
 ///
@@ -125,7 +125,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
     let security = PeerSecurity::open(&file)?;
     let (address, admin_tls) = (node.admin()?, open_admin_tls(&file)?);
     let loopback =
-        LoopbackPeers::new(node.called_at().to_string(), Arc::new(TcpPeers::new(security.clone())));
+        LoopbackPeers::new(node.advertised_address().to_string(), Arc::new(TcpPeers::new(security.clone())));
     let peers: Arc<dyn Peers> = loopback.clone();
     let prometheus = admin::metrics::install()?;
     let data = Arc::new(DataDir::open(&node.data()?, &node.id, &file.cluster)?);
@@ -152,10 +152,10 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
     };
     let current = CurrentRuntime::new(Runtime::closed(&context, file.clone(), None));
 
-    let own = Own::new(&file.cluster, &node.id);
+    let own = LocalIdentity::new(&file.cluster, &node.id);
     let rpc = Rpc::new(Arc::new(PeerCalls::new(peers.clone(), own.clone())));
     let group = join::group(&file, &node, &data, rpc.of_group(), gossip.members()).await?;
-    let heard = Heard::default();
+    let heard = PeerReports::default();
     let audit = AuditLog::new(node.site.clone(), group.clone(), current.clone(), rpc.clone());
     let router = || InstanceRouter { current: current.clone(), rpc: rpc.clone() };
     let comparisons = Comparisons::new(current.clone(), rpc.clone());
@@ -183,7 +183,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
             group: group.clone(),
             current: current.clone(),
             rpc: rpc.clone(),
-            trial: Trial {
+            trial: ConfigurationTrial {
                 node: node.clone(),
                 file: file.clone(),
                 current: current.clone(),
@@ -196,7 +196,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
         migrations: NodeMigrations::new(router()),
         homes: Arc::new(NodeHomes { site: node.site.clone(), router: router() }),
         switchovers: NodeSwitchovers(router()),
-        seats: Seats {
+        drains: NodeDrains {
             site: node.site.clone(),
             group: group.clone(),
             current: current.clone(),
@@ -204,10 +204,10 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
         },
         // If the admin address is public and the site still runs an older configuration without accounts,
         // somebody must be able to change it.
-        begun_with: if address.is_loopback() { Vec::new() } else { file.accounts.clone() },
-        vitals: Vitals::new(data.path(), clock.now()),
+        startup_accounts: if address.is_loopback() { Vec::new() } else { file.accounts.clone() },
+        node_metrics: NodeMetrics::new(data.path(), clock.now()),
         heard,
-        news: NewsBoards::default(),
+        news: SharedNews::default(),
         clocks,
     });
     context.sources.0.get_or_init(|| Arc::downgrade(&state.instances) as _);
@@ -221,23 +221,23 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
         sources: Arc::new(current.clone()),
         clock,
         status: Arc::new(move || status.own_json()),
-        answers: Some(Arc::new(NodeAnswers { state: state.clone(), keys: keys.clone() })),
+        answers: Some(Arc::new(RequestDispatcher { state: state.clone(), keys: keys.clone() })),
     };
     loopback.serve(server.clone());
     let listener = PeerListener::bind(&node.peer.to_string(), &node.peer_key(), server, security).await?;
     let alerting = alerting::start(state.clone(), admin::metrics::sample_store(), data.path());
     let admin = admin::serve(&node.admin_key(), &address, state.clone(), prometheus, admin_tls.as_ref())?;
     let recording = recording::start(state.clone());
-    let asking = asking::start(state.clone(), peers);
-    let telling = facts::tell(gossip.clone(), current.clone(), group.state());
-    let asking_sites = editions::keep_asking(state.settings.clone());
+    let asking = polling::start(state.clone(), peers);
+    let telling = announce::tell(gossip.clone(), current.clone(), group.state());
+    let asking_sites = version_sync::keep_asking(state.settings.clone());
     let exchanging = keys.exchange(current.clone(), rpc);
     let (known, site) = (current.clone(), node.site.clone());
     let instances =
         move || known.get().neighbours.deployment.at_work(&site).map(|one| one.name.clone()).collect();
     group.coordinate(gather(gossip.members(), &node.site, instances));
 
-    let site = Site { context, current, group: group.clone(), listener, state };
+    let site = NodeMainLoop { context, current, group: group.clone(), listener, state };
     let ended = site.serve(&file, &mut end, gossip.conflicts()).await;
     site.current.get().closed.cancel();
     exchanging
@@ -294,7 +294,7 @@ impl EndSignals {
 }
 
 /// The node's main loop, which runs one configuration of its site after another.
-struct Site {
+struct NodeMainLoop {
     context: NodeContext,
     current: CurrentRuntime,
     group: Group,
@@ -302,51 +302,51 @@ struct Site {
     state: Arc<NodeState>,
 }
 
-impl Site {
+impl NodeMainLoop {
     /// Runs the site's configuration until a signal arrives, a vital task fails, or another node with the
     /// same id appears.
     async fn serve(
         &self,
         file: &Deployment,
         end: &mut EndSignals,
-        mut twins: watch::Receiver<Option<Conflict>>,
+        mut twins: watch::Receiver<Option<DuplicateNodeId>>,
     ) -> Result<(), NodeError> {
-        let Site { context, group, .. } = self;
+        let NodeMainLoop { context, group, .. } = self;
         let node = &context.node;
         let (mut text, over) = match settings::begin(file, node, group).await? {
-            Beginning::File { over } => (self.begin_with(file, over).await?, over),
-            Beginning::Agreed(text) => (text, 0),
+            StartupConfiguration::File { over } => (self.begin_with(file, over).await?, over),
+            StartupConfiguration::Agreed(text) => (text, 0),
         };
-        service::tell("READY=1");
+        systemd::tell("READY=1");
         loop {
             let is_open = tokio::select! {
                 is_open = self.open(&text) => is_open,
                 () = end.told() => return Ok(()),
             };
-            let at_work = if is_open { Some(self.take_seat()) } else { None };
+            let at_work = if is_open { Some(self.start_membership()) } else { None };
             let ended = tokio::select! {
                 () = end.told() => Some(None),
                 broken = task::broken() => Some(Some(broken.into())),
                 Ok(twin) = twins.wait_for(Option::is_some) => Some(twin.clone().map(Box::new).map(NodeError::Twin)),
                 agreed = settings::other_than(group, &text, over) => { text = agreed; None }
                 () = tokio::time::sleep(OPEN_AGAIN_AFTER), if !is_open => None,
-                never = settings::give_way(group, &node.id), if !is_open => match never {},
+                never = settings::drain_self(group, &node.id), if !is_open => match never {},
             };
             let Some(error) = ended else {
-                if let Some((looking, seat)) = at_work {
-                    looking.end().await;
-                    seat.rest(DRAIN_MAX).await;
+                if let Some((background, membership)) = at_work {
+                    background.end().await;
+                    membership.rest(DRAIN_MAX).await;
                 }
                 continue;
             };
-            if let Some((looking, seat)) = at_work {
-                service::tell("STOPPING=1");
+            if let Some((background, membership)) = at_work {
+                systemd::tell("STOPPING=1");
                 tracing::info!(
                     node = node.id,
                     "shutting down, and handing the node's work over to the other nodes of its site"
                 );
-                seat.leave(DRAIN_MAX).await;
-                looking.end().await;
+                membership.leave(DRAIN_MAX).await;
+                background.end().await;
             }
             return error.map_or(Ok(()), Err);
         }
@@ -358,7 +358,7 @@ impl Site {
     /// The file cannot be used, which the person who starts the node should see. If the site turns out to
     /// have another configuration, that one is returned instead.
     async fn begin_with(&self, file: &Deployment, over: u64) -> Result<String, NodeError> {
-        let Site { context, current, group, .. } = self;
+        let NodeMainLoop { context, current, group, .. } = self;
         let site = &context.node.site;
         match Runtime::open(context, file.clone()).await {
             Ok(runtime) => {
@@ -375,7 +375,7 @@ impl Site {
             Err(error) if file.nodes_of_site(site).count() == 1 => Err(error),
             Err(error) => {
                 let agreed = settings::other_than(group, file.text(), over);
-                timeout(SITE_SPEAKS_WITHIN, agreed).await.map_err(|_| error)
+                timeout(SITE_CONFIGURATION_WAIT, agreed).await.map_err(|_| error)
             }
         }
     }
@@ -383,7 +383,7 @@ impl Site {
     /// Switches to the configuration that the site agreed on. Returns false if it cannot be used, and the
     /// status then reports why.
     async fn open(&self, text: &str) -> bool {
-        let Site { context, current, .. } = self;
+        let NodeMainLoop { context, current, .. } = self;
         let before = current.get();
         if before.run(text) {
             return true;
@@ -423,11 +423,19 @@ impl Site {
 
     /// Starts the background tasks and the node's membership for the open configuration, so that it serves
     /// the instances that the site assigns to it.
-    fn take_seat(&self) -> (Looking, Seat) {
+    fn start_membership(&self) -> (BackgroundTasks, SiteMembership) {
         let runtime = self.current.get();
-        let looking = reach::look_out(self.state.clone(), runtime.clone());
+        let background = connectivity::start_background_tasks(self.state.clone(), runtime.clone());
         let neighbours = runtime.neighbours.clone();
-        let where_is: WhereIs = Arc::new(move |other| neighbours.all().remove(other));
-        (looking, Seat::take(self.group.clone(), &self.context.node.id, where_is, &runtime.posts))
+        let peer_address_of: PeerAddressOf = Arc::new(move |other| neighbours.all().remove(other));
+        (
+            background,
+            SiteMembership::take(
+                self.group.clone(),
+                &self.context.node.id,
+                peer_address_of,
+                &runtime.workers,
+            ),
+        )
     }
 }

@@ -4,10 +4,10 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | `clocks` | The offsets of their clocks from this node's clock. |
-//! | `heard` | The reports that nodes send each other about themselves. |
+//! | `reports` | The reports that nodes send each other about themselves. |
 
 pub mod clocks;
-pub mod heard;
+pub mod reports;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,9 +15,9 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use weft_actors::node::facts::service_order;
 use weft_actors::upgrade::UpgradeGate;
-use weft_core::gossip::roll::Members;
-use weft_core::gossip::said::Role;
-use weft_core::site::{Member, Reach};
+use weft_core::cluster::gossip::announcement::Role;
+use weft_core::cluster::gossip::liveness::Members;
+use weft_core::cluster::site::{Member, Reach};
 
 use crate::config::Deployment;
 
@@ -63,7 +63,7 @@ impl Neighbours {
         let mut all: BTreeMap<String, String> =
             members.iter().map(|(id, member)| (id.clone(), member.place.peer.clone())).collect();
         let configured = self.deployment.nodes.values();
-        all.extend(configured.map(|node| (node.id.clone(), node.called_at().to_string())));
+        all.extend(configured.map(|node| (node.id.clone(), node.advertised_address().to_string())));
         all
     }
 
@@ -84,7 +84,7 @@ impl Neighbours {
     pub fn served_with(&self, instance: &str) -> Option<Reach> {
         let members = self.members.borrow().clone();
         let living = members.values().filter(|member| member.alive && member.run.id != self.own);
-        let holdings = living.filter_map(|member| member.said.sources.get(instance));
+        let holdings = living.filter_map(|member| member.announcement.sources.get(instance));
         holdings.filter(|holding| holding.role == Role::Master).find_map(|holding| holding.reach)
     }
 

@@ -2,8 +2,8 @@
 //! certificates, and database settings with which replication would be wrong.
 
 use super::error::NodeError;
-use super::serving::{archive, referee};
-use crate::alerts::send::Courier;
+use super::serving::{archive, resolver};
+use crate::alerts::send::AlertSender;
 use crate::check;
 use crate::config::{ConfigError, Deployment, Node};
 
@@ -11,10 +11,11 @@ use crate::config::{ConfigError, Deployment, Node};
 /// because the node waits for it.
 pub async fn refuse_what_cannot_work(deployment: &Deployment, node: &Node) -> Result<(), NodeError> {
     deployment.sinks_at(&node.site)?;
-    Courier::open(deployment).map_err(|problem| ConfigError { file: deployment.file.clone(), problem })?;
+    AlertSender::open(deployment)
+        .map_err(|problem| ConfigError { file: deployment.file.clone(), problem })?;
     for instance in deployment.instances.values().filter(|instance| instance.site == node.site) {
         archive::listener(deployment, instance)?;
-        referee::rules(deployment, &instance.name)?;
+        resolver::rules(deployment, &instance.name)?;
         let findings = check::fatal(deployment, &instance.name).await?;
         if !findings.is_empty() {
             let lines: Vec<String> = findings.iter().map(ToString::to_string).collect();

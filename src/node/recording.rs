@@ -10,12 +10,12 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use weft_actors::ports::Clock;
 use weft_actors::task;
-use weft_core::binlog::classify::{Statement, classify};
-use weft_core::catalog::CatalogItem;
-use weft_core::ddl::origin::{OF_A_COPY, StatementId};
-use weft_core::scn::Scn;
-use weft_core::tables::{TableName, WEFT_SCHEMA};
-use weft_core::transaction::names_chosen_table;
+use weft_core::capture::binlog::classify::{Statement, classify};
+use weft_core::capture::ddl::origin::{OF_A_COPY, StatementId};
+use weft_core::common::catalog::CatalogItem;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::{TableName, WEFT_SCHEMA};
+use weft_core::common::transaction::names_chosen_table;
 
 use crate::admin::AdminState;
 use crate::config::Deployment;
@@ -105,19 +105,21 @@ impl Recorder {
     /// Returns the statements since the last sample, at the instances that this node serves.
     fn read_statements(&mut self) -> Vec<HistoryEvent> {
         let (runtime, mut events) = (self.state.current.get(), Vec::new());
-        for post in &runtime.posts {
-            let Some(captured) = &post.captured else { continue };
+        for worker in &runtime.workers {
+            let Some(captured) = &worker.captured else { continue };
             let catalog = captured.args.buffer.catalog();
             let newest = catalog.last().map_or(Scn::ZERO, |entry| entry.began);
-            let before = self.read_to.insert(post.instance.clone(), newest);
-            let Some(before) = before.filter(|before| *before < newest && post.is_served()) else { continue };
+            let before = self.read_to.insert(worker.instance.clone(), newest);
+            let Some(before) = before.filter(|before| *before < newest && worker.is_served()) else {
+                continue;
+            };
             let new = catalog.iter().filter(|entry| entry.began > before);
             let deployment = &runtime.neighbours.deployment;
             let mut found: Vec<_> =
-                new.filter_map(|entry| statement(deployment, &post.instance, &entry.what)).collect();
+                new.filter_map(|entry| statement(deployment, &worker.instance, &entry.what)).collect();
             if found.len() > NAMED_MAX + 1 {
                 let rest = found.split_off(NAMED_MAX);
-                let text = format!("{} more statements at {}", rest.len(), post.instance);
+                let text = format!("{} more statements at {}", rest.len(), worker.instance);
                 let channels: BTreeSet<String> = rest.into_iter().flat_map(|event| event.channels).collect();
                 found.push(HistoryEvent::new(now_ms(), HistoryEventKind::Statement, text).about(channels));
             }

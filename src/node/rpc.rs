@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use weft_actors::ports::{CallError, Calls};
-use weft_core::site::Member;
+use weft_core::cluster::site::Member;
 
 /// The first byte of a request, which selects its handler at the other node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,7 +47,7 @@ pub enum RequestKind {
     Machine = b'm',
     Tables = b'l',
     /// Drains or undrains a node.
-    Seats = b'n',
+    NodeDrains = b'n',
     /// A repair's requests to read and rewrite rows.
     Repairs = b'p',
     /// A copy's requests. The next kind fetches its rows.
@@ -85,7 +85,7 @@ impl RequestKind {
         RequestKind::Audit,
         RequestKind::Machine,
         RequestKind::Tables,
-        RequestKind::Seats,
+        RequestKind::NodeDrains,
         RequestKind::Repairs,
         RequestKind::Copies,
         RequestKind::Chunks,

@@ -6,14 +6,14 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use weft_actors::board::Board;
-use weft_actors::copier::book::CopyBook;
-use weft_actors::link::{MasterHandle, SourceHandle, Sources};
-use weft_actors::node::captured::Served;
-use weft_actors::node::post::{Post, Role};
-use weft_core::feed::ration::ReaderRation;
-use weft_core::link::message::Pull;
-use weft_core::site::file_digest;
+use weft_actors::copier::job_list::CopyJobList;
+use weft_actors::link::{FollowHandle, SourceHandle, Sources};
+use weft_actors::node::captured::ServedSources;
+use weft_actors::node::instance_worker::{InstanceWorker, Role};
+use weft_actors::shared_cell::SharedCell;
+use weft_core::cluster::site::file_digest;
+use weft_core::outputs::feed::throttle::ReaderCpuBudget;
+use weft_core::transport::link::message::Pull;
 
 use crate::config::{Deployment, SinkAccess};
 use crate::node::error::NodeError;
@@ -25,7 +25,7 @@ use crate::node::serving::homes::{self, LocalMap};
 use crate::node::serving::instance::{self, LocalInstance};
 use crate::node::serving::switchover::SwitchoverSlot;
 use crate::node::serving::traces::Traces;
-use crate::node::serving::{direction, referee};
+use crate::node::serving::{direction, resolver};
 use crate::watch::marks::InstanceMarks;
 use crate::watch::report::WatchReport;
 use weft_mysql::binlog_end::BinlogEndReader;
@@ -40,22 +40,22 @@ pub struct Runtime {
     /// Why this node cannot load the site's configuration. It is `None` after a success, and before the first
     /// attempt.
     pub trouble: Option<String>,
-    pub posts: Vec<Arc<Post>>,
+    pub workers: Vec<Arc<InstanceWorker>>,
     /// The servers of each instance for which this node has an instance worker.
     pub servers: BTreeMap<String, Arc<Servers>>,
     /// By instance, and then by channel or `feed NAME`: a warning about a cascade that is neither logged nor
     /// reproduced.
-    pub unlogged: BTreeMap<String, Board<BTreeMap<String, String>>>,
+    pub unlogged: BTreeMap<String, SharedCell<BTreeMap<String, String>>>,
     /// By instance, and then by channel: a warning that the instance generates another site's AUTO_INCREMENT
     /// values.
-    pub auto_increment: BTreeMap<String, Board<BTreeMap<String, String>>>,
+    pub auto_increment: BTreeMap<String, SharedCell<BTreeMap<String, String>>>,
     /// By instance: whether this node serves it and its database does not respond.
-    pub is_down: BTreeMap<String, Board<bool>>,
+    pub is_down: BTreeMap<String, SharedCell<bool>>,
     /// By instance, and then by channel: the number of conflicts logged in the last day, or `None` before the
     /// first count.
-    pub conflicts_24h: BTreeMap<String, Board<Option<BTreeMap<String, u64>>>>,
+    pub conflicts_24h: BTreeMap<String, SharedCell<Option<BTreeMap<String, u64>>>>,
     /// By channel: the results of its continuous comparison, if that runs on this node.
-    pub watched: BTreeMap<String, Board<WatchReport>>,
+    pub watched: BTreeMap<String, SharedCell<WatchReport>>,
     /// By instance: its unverified and differing tables, while this node serves it.
     pub marks: BTreeMap<String, InstanceMarks>,
     /// By instance: the approvals of its migrations.
@@ -67,16 +67,16 @@ pub struct Runtime {
     /// By instance of a two-way channel: its fence, and the switchover to it.
     pub switchovers: BTreeMap<String, SwitchoverSlot>,
     /// The copy jobs of each direction into this site.
-    pub books: Vec<CopyBook>,
+    pub job_lists: Vec<CopyJobList>,
     /// By feed: its sink, if the feed's instance is at this site.
     pub sinks: BTreeMap<String, SinkAccess>,
     /// The CPU budget of feed readers, or `None` if they are not throttled.
-    pub reader_ration: Board<Option<ReaderRation>>,
+    pub reader_ration: SharedCell<Option<ReaderCpuBudget>>,
     /// By instance: the settings of its binlog archive.
     pub archives: BTreeMap<String, ArchivePlan>,
     /// Cancelled when the event buffers are about to be reopened, or the node exits.
     pub closed: CancellationToken,
-    served: Served,
+    served: ServedSources,
     /// `None` if tracing is off.
     pub traces: Option<Traces>,
 }
@@ -90,7 +90,7 @@ impl Runtime {
             neighbours,
             is_open: false,
             trouble,
-            posts: Vec::new(),
+            workers: Vec::new(),
             servers: BTreeMap::new(),
             unlogged: BTreeMap::new(),
             auto_increment: BTreeMap::new(),
@@ -102,12 +102,12 @@ impl Runtime {
             homes: BTreeMap::new(),
             binlog_ends: BTreeMap::new(),
             switchovers: BTreeMap::new(),
-            books: Vec::new(),
+            job_lists: Vec::new(),
             sinks: BTreeMap::new(),
-            reader_ration: Board::default(),
+            reader_ration: SharedCell::default(),
             archives: BTreeMap::new(),
             closed: CancellationToken::new(),
-            served: Served::of([]),
+            served: ServedSources::of([]),
             traces: None,
         }
     }
@@ -134,26 +134,26 @@ impl Runtime {
         };
         let servers = used.iter().copied().map(servers).collect::<Result<BTreeMap<_, _>, NodeError>>()?;
         let directions = direction::plan_all(context, &neighbours, &opened, &servers, traces.as_ref());
-        let served = Served::of(opened.iter().map(|one| &one.captured));
-        let post = |instance: &crate::config::Instance| {
+        let served = ServedSources::of(opened.iter().map(|one| &one.captured));
+        let worker = |instance: &crate::config::Instance| {
             let here: Option<&LocalInstance> = opened.iter().find(|one| one.captured.name == instance.name);
             let into = directions.iter().filter(|direction| direction.to == instance.name);
-            Ok(Arc::new(Post {
+            Ok(Arc::new(InstanceWorker {
                 instance: instance.name.clone(),
-                referee: here
-                    .map_or(Ok(None), |one| referee::plan_for(deployment, one, &context.home_rules))?,
+                resolver: here
+                    .map_or(Ok(None), |one| resolver::plan_for(deployment, one, &context.home_rules))?,
                 directions: into.cloned().collect(),
                 captured: here.map(|one| one.captured.clone()),
                 role: watch::Sender::new(Role::Rest),
-                looked: Board::default(),
+                reach_check: SharedCell::default(),
             }))
         };
-        let posts = used.iter().copied().map(post).collect::<Result<_, NodeError>>()?;
-        let auto_increment = servers.keys().map(|name| (name.clone(), Board::default())).collect();
-        let unlogged = servers.keys().map(|name| (name.clone(), Board::default())).collect();
-        let books = directions
+        let workers = used.iter().copied().map(worker).collect::<Result<_, NodeError>>()?;
+        let auto_increment = servers.keys().map(|name| (name.clone(), SharedCell::default())).collect();
+        let unlogged = servers.keys().map(|name| (name.clone(), SharedCell::default())).collect();
+        let job_lists = directions
             .iter()
-            .map(|one| CopyBook::new(one.clone(), deployment.channels[&one.channel].copies))
+            .map(|one| CopyJobList::new(one.clone(), deployment.channels[&one.channel].copies))
             .collect();
         let marks = |(name, servers): (&String, &Arc<Servers>)| {
             (name.clone(), InstanceMarks::new(deployment, name, servers.clone()))
@@ -168,7 +168,7 @@ impl Runtime {
         });
         Ok(Runtime {
             switchovers: switchovers.collect(),
-            posts,
+            workers,
             marks: servers.iter().map(marks).collect(),
             homes: homes::open_all(deployment, &node.site, &servers),
             migrations: servers
@@ -179,15 +179,15 @@ impl Runtime {
                 .iter()
                 .map(|(name, servers)| (name.clone(), BinlogEndReader::new(name, servers.clone())))
                 .collect(),
-            conflicts_24h: servers.keys().map(|name| (name.clone(), Board::default())).collect(),
-            is_down: servers.keys().map(|name| (name.clone(), Board::default())).collect(),
+            conflicts_24h: servers.keys().map(|name| (name.clone(), SharedCell::default())).collect(),
+            is_down: servers.keys().map(|name| (name.clone(), SharedCell::default())).collect(),
             servers,
             unlogged,
             auto_increment,
-            watched: deployment.channels.keys().map(|name| (name.clone(), Board::default())).collect(),
-            books,
+            watched: deployment.channels.keys().map(|name| (name.clone(), SharedCell::default())).collect(),
+            job_lists,
             sinks,
-            reader_ration: Board::default(),
+            reader_ration: SharedCell::default(),
             archives,
             closed: CancellationToken::new(),
             served,
@@ -199,8 +199,11 @@ impl Runtime {
     }
 
     /// Returns the instance's worker, if this node serves the instance.
-    pub fn served(&self, instance: &str) -> Option<&Post> {
-        self.posts.iter().find(|post| post.instance == instance && post.is_served()).map(|post| &**post)
+    pub fn served(&self, instance: &str) -> Option<&InstanceWorker> {
+        self.workers
+            .iter()
+            .find(|worker| worker.instance == instance && worker.is_served())
+            .map(|worker| &**worker)
     }
 
     /// Whether this node serves the instance.
@@ -250,7 +253,7 @@ impl Sources for CurrentRuntime {
         self.get().served.source(full_name)
     }
 
-    fn master(&self, full_name: &str) -> Option<Arc<MasterHandle>> {
+    fn master(&self, full_name: &str) -> Option<Arc<FollowHandle>> {
         self.get().served.master(full_name)
     }
 }

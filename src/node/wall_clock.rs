@@ -3,7 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use weft_actors::ports::Clock;
-use weft_core::time::Micros;
+use weft_core::common::time::Micros;
 
 /// The machine's clock.
 #[derive(Debug, Clone, Copy, Default)]

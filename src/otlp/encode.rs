@@ -7,7 +7,7 @@ use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span as OtlpSpan, Status};
-use weft_actors::trace::{Fact, Span};
+use weft_actors::trace::{Span, SpanValue};
 
 /// The identity of the node that sends the spans.
 #[derive(Debug, Clone)]
@@ -30,7 +30,7 @@ pub(super) fn resource(sender: &Sender) -> Resource {
         ("service.version", env!("CARGO_PKG_VERSION")),
         ("weft.site", &sender.site),
     ];
-    let attributes = of.map(|(name, text)| attribute(name, Fact::Text(text.to_owned())));
+    let attributes = of.map(|(name, text)| attribute(name, SpanValue::Text(text.to_owned())));
     Resource { attributes: attributes.into(), ..Resource::default() }
 }
 
@@ -63,10 +63,10 @@ fn span(span: Span) -> OtlpSpan {
     }
 }
 
-fn attribute(name: &str, fact: Fact) -> KeyValue {
+fn attribute(name: &str, fact: SpanValue) -> KeyValue {
     let value = match fact {
-        Fact::Text(text) => Value::StringValue(text),
-        Fact::Number(number) => Value::IntValue(number),
+        SpanValue::Text(text) => Value::StringValue(text),
+        SpanValue::Number(number) => Value::IntValue(number),
     };
     KeyValue { key: name.to_owned(), value: Some(AnyValue { value: Some(value) }), ..KeyValue::default() }
 }

@@ -24,7 +24,7 @@ use weft_sinks::http_client;
 use crate::cause::{of_tls, root_cause};
 use crate::config::{Collector, ConfigProblem, Secret, SecurityFile};
 use crate::peer::pem;
-use crate::peer::watched::{Watched, warn_if_open};
+use crate::peer::reload::{Watched, warn_if_open};
 
 pub use encode::Sender;
 
@@ -66,7 +66,7 @@ impl Exporter {
         }
         metrics::TRACE_SENT.counter(&[]).increment(0);
         let (waiting, queue) = mpsc::channel(WAITING_MAX);
-        let post = Post {
+        let post = ExportTask {
             http: client(&collector)?,
             place: place(collector.url.reveal()),
             headers: headers(&collector)?,
@@ -130,11 +130,11 @@ struct ExportFailure {
     dropped: Dropped,
     cause: String,
     /// Whether a retry may succeed.
-    is_passing: bool,
+    is_transient: bool,
 }
 
 /// The background task that sends the spans.
-struct Post {
+struct ExportTask {
     /// The client, which is rebuilt when the CA file changes.
     http: Watched<Client>,
     url: Secret<reqwest::Url>,
@@ -146,7 +146,7 @@ struct Post {
     in_trouble: bool,
 }
 
-impl Post {
+impl ExportTask {
     async fn run(mut self, mut queue: mpsc::Receiver<ExportRequest>) {
         while let Some(first) = queue.recv().await {
             let (spans, flushed) = gather(first, &mut queue).await;
@@ -165,7 +165,7 @@ impl Post {
         let mut outcome = self.post(body.clone()).await;
         // There is no retry while the collector is known to fail, because it would only delay the queued
         // spans.
-        if !self.in_trouble && outcome.as_ref().is_err_and(|failure| failure.is_passing) {
+        if !self.in_trouble && outcome.as_ref().is_err_and(|failure| failure.is_transient) {
             sleep(AGAIN_AFTER).await;
             outcome = self.post(body).await;
         }
@@ -206,7 +206,7 @@ impl Post {
         let unreachable = |error: reqwest::Error| ExportFailure {
             dropped: Dropped::Unreachable,
             cause: silence(&error),
-            is_passing: true,
+            is_transient: true,
         };
         let request =
             self.http.get().post(self.url.reveal().clone()).headers(HeaderMap::clone(&self.headers.get()));
@@ -217,7 +217,7 @@ impl Post {
             return Err(ExportFailure {
                 dropped: Dropped::Refused,
                 cause: format!("it returned HTTP status {status}"),
-                is_passing: is_passing(status),
+                is_transient: is_transient(status),
             });
         }
         let mut text = Vec::new();
@@ -253,7 +253,7 @@ fn silence(error: &reqwest::Error) -> String {
 }
 
 /// Returns whether OTLP specifies a retry for this status.
-fn is_passing(status: StatusCode) -> bool {
+fn is_transient(status: StatusCode) -> bool {
     [429, 502, 503, 504].contains(&status.as_u16())
 }
 

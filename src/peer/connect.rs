@@ -10,9 +10,9 @@ use tokio::net::{TcpSocket, TcpStream, lookup_host};
 use tokio::time::timeout;
 use weft_actors::link::client::Connection;
 use weft_actors::ports::{PeerError, PeerStream, Peers};
-use weft_core::link::message::{Hello, Purpose};
+use weft_core::transport::link::message::{Hello, Purpose};
 
-use super::line;
+use super::round_trip;
 use super::security::PeerSecurity;
 
 /// The timeout for resolving the address and connecting.
@@ -44,7 +44,7 @@ impl Peers for TcpPeers {
                 .map_err(|_| failed(format!("no response within {} s", CONNECT_MAX.as_secs())))?
                 .map_err(|cause| failed(cause.to_string()))?;
             if let Purpose::Pull(pull) = &mut hello.purpose {
-                pull.packed &= !line::is_short(&stream);
+                pull.packed &= !round_trip::is_short(&stream);
             }
             let stream = self.security.call(stream, &address, &hello).await?;
             Ok(Box::new(Connection::open(stream, &hello).await?) as Box<dyn PeerStream>)

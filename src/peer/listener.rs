@@ -71,7 +71,7 @@ impl PeerListener {
             _ => ListenError::Bind { key: key.into(), address: address.into(), cause },
         })?;
         let (stopping, hangs_up) = (CancellationToken::new(), watch::Sender::new(()));
-        let ends = Ends { stopping: stopping.clone(), hung_up: hangs_up.subscribe() };
+        let ends = CloseSignals { stopping: stopping.clone(), hung_up: hangs_up.subscribe() };
         let task = task::spawn(task::vital(
             "listening for other nodes",
             accept_until(listener, server, security, ends),
@@ -108,12 +108,12 @@ impl Drop for PeerListener {
 
 /// The signals with which this node closes its connections.
 #[derive(Clone)]
-struct Ends {
+struct CloseSignals {
     stopping: CancellationToken,
     hung_up: watch::Receiver<()>,
 }
 
-impl Ends {
+impl CloseSignals {
     async fn either(mut self) {
         tokio::select! {
             () = self.stopping.cancelled() => {}
@@ -122,7 +122,12 @@ impl Ends {
     }
 }
 
-async fn accept_until(listener: TcpListener, server: LinkServer, security: PeerSecurity, mut ends: Ends) {
+async fn accept_until(
+    listener: TcpListener,
+    server: LinkServer,
+    security: PeerSecurity,
+    mut ends: CloseSignals,
+) {
     let stopping = ends.stopping.clone();
     let peers = metrics::LINK_PEERS.gauge(&[]);
     // The counters start at zero, so that Prometheus sees their first increase.

@@ -22,12 +22,12 @@ use tokio::time::timeout;
 use weft_actors::link::server::refuse;
 use weft_actors::link::stream::{MessageReader, MessageWriter};
 use weft_actors::ports::PeerError;
-use weft_core::link::codec::TokensDiffer;
-use weft_core::link::handshake::{HandshakeRefusal, Own};
-use weft_core::link::message::Hello;
-use weft_core::link::proof::ClusterTokens;
+use weft_core::transport::link::codec::TokensDiffer;
+use weft_core::transport::link::handshake::{HandshakeRefusal, LocalIdentity};
+use weft_core::transport::link::message::Hello;
+use weft_core::transport::link::proof::ClusterTokens;
 
-use super::watched::Watched;
+use super::reload::Watched;
 use crate::config::{ConfigError, ConfigProblem, Deployment, SecurityFiles};
 use secrets::Secrets;
 use tls::TlsFault;
@@ -180,7 +180,11 @@ impl PeerSecurity {
     ///
     /// # Errors
     /// See [`PeerSecurity::call`].
-    pub async fn receive(&self, stream: TcpStream, own: &Own) -> Result<SecureStream, SecurityError> {
+    pub async fn receive(
+        &self,
+        stream: TcpStream,
+        own: &LocalIdentity,
+    ) -> Result<SecureStream, SecurityError> {
         let secrets = self.secrets();
         let (mut stream, binding) = match &secrets.tls {
             Some(tls) => {

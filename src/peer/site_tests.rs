@@ -10,11 +10,11 @@ use futures::future::BoxFuture;
 use weft_actors::link::calls::PeerCalls;
 use weft_actors::link::server::LinkServer;
 use weft_actors::link::{SourceHandle, Sources};
-use weft_actors::ports::Answers;
+use weft_actors::ports::CallHandler;
 use weft_actors::site::{Group, GroupArgs, Timing};
 use weft_actors::testing::clock::ModelClock;
-use weft_core::link::handshake::Own;
-use weft_core::site::{CommandVerdict, Member, SiteCommand};
+use weft_core::cluster::site::{CommandVerdict, Member, SiteCommand};
+use weft_core::transport::link::handshake::LocalIdentity;
 
 use super::connect::TcpPeers;
 use super::listener::PeerListener;
@@ -33,7 +33,7 @@ impl Sources for NoSources {
 #[derive(Clone, Default)]
 struct Later(Arc<OnceLock<Group>>);
 
-impl Answers for Later {
+impl CallHandler for Later {
     fn answer(&self, question: Vec<u8>) -> BoxFuture<'_, Vec<u8>> {
         async move {
             match self.0.get() {
@@ -48,7 +48,7 @@ impl Answers for Later {
 async fn listen(name: &str, address: &str) -> (PeerListener, Later) {
     let answers = Later::default();
     let server = LinkServer {
-        own: Own::new("shop", name),
+        own: LocalIdentity::new("shop", name),
         sources: Arc::new(NoSources),
         clock: Arc::new(ModelClock::default()),
         status: Arc::new(|| "{}".to_owned()),
@@ -69,7 +69,10 @@ async fn start(node: &Member, members: &[Member], folder: &Path, answers: &Later
         members: members.to_vec(),
         heard_of: None,
         disk: Arc::new(RaftFile::open(&folder.join(&node.name)).expect("a sound file")),
-        calls: Arc::new(PeerCalls::new(Arc::new(TcpPeers::default()), Own::new("shop", &node.name))),
+        calls: Arc::new(PeerCalls::new(
+            Arc::new(TcpPeers::default()),
+            LocalIdentity::new("shop", &node.name),
+        )),
         timing: Timing::default(),
     };
     let group = Group::start(args).await.expect("a sound log");

@@ -6,16 +6,16 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep_until};
 use weft_actors::arrival::{ArrivalProbe, SourceEpochs, arrival_everywhere, current_epochs};
-use weft_core::instance::DirectionName;
-use weft_core::scn::Scn;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::scn::Scn;
 
 use super::scope::TableScope;
-use super::sites::{RepairAnswer, RepairError, RepairRequest, RepairSites};
+use super::sites::{RepairError, RepairReply, RepairRequest, RepairSites};
 
 /// A node of an older release does not wait for progress before it replies.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// The wait for a direction ends once it has made no progress for this long.
-const STILL_MAX: Duration = Duration::from_secs(60);
+const NO_PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Fails at once if a direction is stopped, instead of after a comparison that takes hours.
 pub(super) async fn require_running(sites: &dyn RepairSites, scope: &TableScope) -> Result<(), RepairError> {
@@ -66,7 +66,7 @@ impl ArrivalProbe for TableProbe<'_> {
                 }
                 if now != moved.0 {
                     moved = (now, Instant::now());
-                } else if moved.1.elapsed() > STILL_MAX {
+                } else if moved.1.elapsed() > NO_PROGRESS_TIMEOUT {
                     let DirectionName { from, to, .. } = self.direction;
                     return Err(RepairError::Away(format!(
                         "replication from {from} to {to} is making no progress; run weft status to see why"
@@ -95,9 +95,9 @@ async fn watermark(
     scn(sites.ask(&to, RepairRequest::Watermark { channel, from, table, unless_copying, until }).await?)
 }
 
-fn scn(answer: RepairAnswer) -> Result<Option<Scn>, RepairError> {
+fn scn(answer: RepairReply) -> Result<Option<Scn>, RepairError> {
     match answer {
-        RepairAnswer::Scn(scn) => Ok(scn),
+        RepairReply::Scn(scn) => Ok(scn),
         other => Err(other.into()),
     }
 }
@@ -129,11 +129,11 @@ mod tests {
             &'a self,
             _: &'a str,
             request: RepairRequest,
-        ) -> BoxFuture<'a, Result<RepairAnswer, RepairError>> {
+        ) -> BoxFuture<'a, Result<RepairReply, RepairError>> {
             let script = if matches!(request, RepairRequest::Tip) { &self.tips } else { &self.watermarks };
             let (epoch, offset) =
                 script.lock().expect("nobody panicked").pop_front().expect("it has passed by now");
-            std::future::ready(Ok(RepairAnswer::Scn(Some(Scn::of_transaction(epoch, 1, offset))))).boxed()
+            std::future::ready(Ok(RepairReply::Scn(Some(Scn::of_transaction(epoch, 1, offset))))).boxed()
         }
     }
 

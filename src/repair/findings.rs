@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use weft_core::tables::TableName;
+use weft_core::common::tables::TableName;
 
 use super::sites::{ComparisonResult, RepairRequest, RepairSites};
 use crate::config::Channel;

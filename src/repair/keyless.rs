@@ -1,12 +1,12 @@
-//! Compares a table without a key as a [multiset](weft_core::verify::multiset), with a barrier between the
+//! Compares a table without a key as a [multiset](weft_core::apply::verify::multiset), with a barrier between the
 //! readings. Single rows of such a table cannot be repaired.
 
 use std::collections::BTreeMap;
 
-use weft_core::paste::shell_word;
-use weft_core::time::Micros;
-use weft_core::verify::multiset::{MultisetComparison, MultisetVerdict, total_rows};
-use weft_core::verify::settle::Patience;
+use weft_core::apply::verify::multiset::{MultisetComparison, MultisetVerdict, total_rows};
+use weft_core::apply::verify::recheck::RecheckLimits;
+use weft_core::capture::quoting::shell_word;
+use weft_core::common::time::Micros;
 
 use super::barrier;
 use super::report::RepairKey;
@@ -16,7 +16,7 @@ use crate::verify::keyless::KEPT_CHANGING;
 use crate::verify::survey::Survey;
 
 /// These limits count barriers instead of microseconds, because no change stays in flight across a barrier.
-const PATIENCE: Patience = Patience { quiet_us: 2, busy_us: 2, give_up_us: 12 };
+const PATIENCE: RecheckLimits = RecheckLimits { quiet_us: 2, busy_us: 2, give_up_us: 12 };
 
 pub struct WholeComparison {
     /// The number of rows at the survey's first instance.

@@ -1,7 +1,7 @@
 //! `weft repair`: finds the rows that differ, decides which site has the correct ones, and makes that site
 //! log them again so that they are replicated.
 //!
-//! The decisions are in [`weft_core::repair`]. A node runs the repair and stores no state. Each group of rows
+//! The decisions are in [`weft_core::apply::repair`]. A node runs the repair and stores no state. Each group of rows
 //! commits atomically, so an interrupted repair is simply run again.
 //!
 //! | Module | Purpose |
@@ -12,31 +12,31 @@
 //! | `barrier` | Waits until changes in flight have arrived. |
 //! | `findings` | Publishes the result of any comparison to the status. |
 //! | `keyless` | Compares a table without a key, whose rows cannot be repaired. |
-//! | `mend` | Connects the [rounds of a repair](weft_actors::repair) to the databases. |
+//! | `table_repair` | Connects the [rounds of a repair](weft_actors::repair) to the databases. |
 
 pub mod barrier;
 pub mod findings;
 pub mod keyless;
-pub mod mend;
 pub mod report;
 pub mod scope;
 pub mod sites;
+pub mod table_repair;
 
 use std::time::Duration;
 
 use tokio::time::Instant;
-use weft_actors::board::Board;
-use weft_core::repair::Authority;
-use weft_core::tables::TableName;
-use weft_core::verify::SurveyCursor;
+use weft_actors::shared_cell::SharedCell;
+use weft_core::apply::repair::Authority;
+use weft_core::apply::verify::ComparisonCursor;
+use weft_core::common::tables::TableName;
 
 use crate::config::Deployment;
 use crate::verify::survey::tables_of;
 use crate::verify::{VerifyError, pairs};
-use mend::{MendTerms, TableMender};
 use report::{RepairOrder, RepairTable};
 use scope::TableScope;
 use sites::{ComparisonResult, RepairError, RepairSites};
+use table_repair::{RepairTerms, TableRepairer};
 
 /// The pauses before each retry of a table that could not be read.
 const PAUSES: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(2)];
@@ -49,7 +49,7 @@ pub struct Repair<'a> {
     /// Who requested the repair, as the audit log names them.
     pub who: &'a str,
     /// What was found so far.
-    pub found: &'a Board<Vec<RepairTable>>,
+    pub found: &'a SharedCell<Vec<RepairTable>>,
 }
 
 impl Repair<'_> {
@@ -68,7 +68,7 @@ impl Repair<'_> {
         } else if *undo && (table.is_none() || right.is_none()) {
             return Err(RepairError::Refused("--undo requires --table and --right".to_owned()));
         }
-        let tables = patiently(
+        let tables = with_retries(
             || self.tables(),
             |error| tracing::warn!(%error, "cannot list the tables to repair; trying again"),
         )
@@ -85,7 +85,7 @@ impl Repair<'_> {
                 self.found.update(|found| found[index].forget_left());
             };
             let began = Instant::now();
-            let ended = patiently(|| self.table(index, table), before_again).await;
+            let ended = with_retries(|| self.table(index, table), before_again).await;
             if let Some(finding) = self.finding(index, ended.is_ok(), began.elapsed()) {
                 findings::publish(self.sites, &self.deployment.channels[channel], table, &finding).await;
             }
@@ -142,15 +142,15 @@ impl Repair<'_> {
             Some(named) if keys.is_empty() && !undo => Authority::Named(named),
             Some(named) => Authority::Overruling(named),
         };
-        let terms = MendTerms { channel, who: self.who, authority, applies: *apply };
+        let terms = RepairTerms { channel, who: self.who, authority, applies: *apply };
         let report = |key| self.found.update(|found| found[index].add(key));
-        let mut mender = TableMender::open(self.sites, scope, terms, report).await?;
+        let mut repairer = TableRepairer::open(self.sites, scope, terms, report).await?;
         if !keys.is_empty() {
             self.found.update(|found| found[index].rows = keys.len() as u64);
-            return mender.mend_typed(keys).await;
+            return repairer.repair_named_keys(keys).await;
         }
-        let mut cursor = SurveyCursor::default();
-        while let Some(rows) = mender.mend_stretch(&mut cursor).await? {
+        let mut cursor = ComparisonCursor::default();
+        while let Some(rows) = repairer.repair_next_range(&mut cursor).await? {
             self.found.update(|found| found[index].rows = rows);
         }
         Ok(())
@@ -158,7 +158,7 @@ impl Repair<'_> {
 }
 
 /// Runs a step, and retries it if a server or node is unavailable for a few seconds.
-async fn patiently<T, Step: Future<Output = Result<T, RepairError>>>(
+async fn with_retries<T, Step: Future<Output = Result<T, RepairError>>>(
     step: impl Fn() -> Step,
     before_again: impl Fn(&VerifyError),
 ) -> Result<T, RepairError> {

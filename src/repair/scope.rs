@@ -1,8 +1,8 @@
 //! Finds all instances that have a copy of a table, across channels. A repaired row reaches all of them,
 //! whichever channel the operator named.
 
-use weft_core::instance::DirectionName;
-use weft_core::tables::TableName;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::tables::TableName;
 
 use super::sites::RepairError;
 use crate::config::{Channel, Deployment};

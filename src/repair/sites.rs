@@ -7,10 +7,10 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use weft_actors::repair::rows::{RestatedGroup, StoredRow};
-use weft_core::repair::LedgerTimes;
-use weft_core::scn::Scn;
-use weft_core::tables::TableName;
-use weft_core::verify::RowKey;
+use weft_core::apply::repair::LedgerTimes;
+use weft_core::apply::verify::RowKey;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableName;
 
 use crate::verify::VerifyError;
 use crate::verify::session::SideServer;
@@ -26,13 +26,13 @@ pub trait RepairSites: Send + Sync {
         &'a self,
         instance: &'a str,
         request: RepairRequest,
-    ) -> BoxFuture<'a, Result<RepairAnswer, RepairError>>;
+    ) -> BoxFuture<'a, Result<RepairReply, RepairError>>;
     /// Like [`Self::ask`], but does not wait for an unreachable site.
     fn ask_once<'a>(
         &'a self,
         instance: &'a str,
         request: RepairRequest,
-    ) -> BoxFuture<'a, Result<RepairAnswer, RepairError>> {
+    ) -> BoxFuture<'a, Result<RepairReply, RepairError>> {
         self.ask(instance, request)
     }
 }
@@ -67,7 +67,7 @@ pub enum RepairRequest {
         table: TableName,
         groups: Vec<RestatedGroup>,
     },
-    /// See [`weft_core::verify::successors::of`].
+    /// See [`weft_core::apply::verify::successors::of`].
     Successors(TableName),
     /// Stores the result of a comparison in the instance's `weft.unverified`.
     Found {
@@ -83,7 +83,7 @@ pub enum RepairRequest {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub enum RepairAnswer {
+pub enum RepairReply {
     /// The reply to `Tip` and `Watermark`.
     Scn(Option<Scn>),
     Looked(Vec<StoredRow>, LedgerTimes),
@@ -95,12 +95,12 @@ pub enum RepairAnswer {
     Unfit(String),
 }
 
-impl RepairAnswer {
+impl RepairReply {
     /// # Errors
     /// The request was refused.
     pub fn handled(self) -> Result<usize, RepairError> {
         match self {
-            RepairAnswer::Handled(count) => Ok(count),
+            RepairReply::Handled(count) => Ok(count),
             other => Err(other.into()),
         }
     }
@@ -134,10 +134,10 @@ pub enum RepairError {
 }
 
 /// Converts a reply other than the expected one.
-impl From<RepairAnswer> for RepairError {
-    fn from(answer: RepairAnswer) -> RepairError {
+impl From<RepairReply> for RepairError {
+    fn from(answer: RepairReply) -> RepairError {
         match answer {
-            RepairAnswer::Unfit(why) => RepairError::Refused(why),
+            RepairReply::Unfit(why) => RepairError::Refused(why),
             _ => RepairError::Away(
                 "another node sent an unexpected reply; run the same release of Weft on all nodes".to_owned(),
             ),

@@ -1,10 +1,10 @@
 //! The report that `weft uninstall` prints. It has the binlog positions from which native replication can
 //! continue.
 
-use weft_core::lines::Lines;
-use weft_core::mark::runs::AppliedSet;
-use weft_core::mark::{Mark, ScnRange};
-use weft_core::scn::Scn;
+use weft_core::capture::mark::runs::AppliedSet;
+use weft_core::capture::mark::{Mark, ScnRange};
+use weft_core::common::scn::Scn;
+use weft_core::common::terminal_text::Lines;
 
 use weft_mysql::dialect::Dialect;
 

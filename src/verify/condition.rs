@@ -1,8 +1,8 @@
 //! Translates a transform's row filter to an SQL condition on the table `t`, so that only replicated rows are
 //! compared. The session must use `utf8mb4`.
 
-use weft_core::filter::transform::parse::{Expr, Literal};
-use weft_core::tables::quote;
+use weft_core::common::tables::quote;
+use weft_core::transport::filter::transform::parse::{Expr, Literal};
 
 /// The result is fully parenthesized.
 pub fn sql(expr: &Expr) -> String {

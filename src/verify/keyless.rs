@@ -1,17 +1,17 @@
-//! Compares a table without a key as a [multiset](weft_core::verify::multiset).
+//! Compares a table without a key as a [multiset](weft_core::apply::verify::multiset).
 
 use std::time::{Duration, Instant};
 
-use weft_core::time::Micros;
-use weft_core::verify::Side as Which;
-use weft_core::verify::compare::LOOK_AGAIN_MS;
-use weft_core::verify::multiset::{BucketSums, MultisetComparison, MultisetVerdict, total_rows};
-use weft_core::verify::settle::Patience;
+use weft_core::apply::verify::Side as Which;
+use weft_core::apply::verify::compare::LOOK_AGAIN_MS;
+use weft_core::apply::verify::multiset::{BucketSums, MultisetComparison, MultisetVerdict, total_rows};
+use weft_core::apply::verify::recheck::RecheckLimits;
+use weft_core::common::time::Micros;
 
 use super::VerifyError;
 use super::report::{RowDifference, TableReport};
 use super::side::Side;
-use super::tables::Plan;
+use super::tables::ComparisonPlan;
 
 pub const KEPT_CHANGING: &str =
     "the table has no primary key, and its rows kept changing; compare it again when it is less busy";
@@ -20,7 +20,7 @@ pub const KEPT_CHANGING: &str =
 pub(super) async fn bucket_sums(
     left: &mut Side,
     right: &mut Side,
-    plan: &Plan,
+    plan: &ComparisonPlan,
 ) -> Result<[BucketSums; 2], VerifyError> {
     // Equal documents can have different texts, which only a comparison row by row can tell.
     if let Some(column) = plan.columns.iter().find(|column| column.is_document) {
@@ -42,8 +42,8 @@ pub(super) async fn bucket_sums(
 /// cannot be named.
 pub(super) async fn compare(
     (left, right): (&mut Side, &mut Side),
-    plan: &Plan,
-    patience: Patience,
+    plan: &ComparisonPlan,
+    patience: RecheckLimits,
     found: &mut TableReport,
 ) -> Result<(), VerifyError> {
     let (began, mut comparison) = (Instant::now(), MultisetComparison::new(patience));

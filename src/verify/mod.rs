@@ -1,10 +1,10 @@
 //! `weft verify`, which compares a channel's tables at two instances while applications keep writing.
 //!
-//! [`weft_core::verify`] chooses the key ranges and decides what differs. This module reads the definitions
+//! [`weft_core::apply::verify`] chooses the key ranges and decides what differs. This module reads the definitions
 //! ([`tables`]), builds the queries ([`sql`]), runs them ([`session`]) and reports the results ([`report`]).
 
 mod condition;
-mod documents;
+mod json_documents;
 pub mod keyless;
 pub mod pairs;
 pub mod report;
@@ -17,17 +17,17 @@ mod tables;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use weft_core::filter::transform::{TableTransform, Transforms};
-use weft_core::tables::{TableFilter, TableName};
-use weft_core::time::Micros;
-use weft_core::verify::compare::{Ask, Comparison, ComparisonAnswer};
-use weft_core::verify::settle::Patience;
-use weft_core::verify::{Difference, Side as Which};
+use weft_core::apply::verify::compare::{Comparison, ComparisonQuery, ComparisonReply};
+use weft_core::apply::verify::recheck::RecheckLimits;
+use weft_core::apply::verify::{Difference, Side as Which};
+use weft_core::common::tables::{TableFilter, TableName};
+use weft_core::common::time::Micros;
+use weft_core::transport::filter::transform::{TableTransform, Transforms};
 
 use report::{Report, RowDifference, ShownRow, TableReport};
 use session::{OpenError, SideServer};
 use side::{Side, compared_tables};
-use tables::{InformationTable, Plan};
+use tables::{ComparisonPlan, TableInfo};
 
 /// The two instances of a channel, and its tables.
 #[derive(Debug, Clone)]
@@ -66,13 +66,13 @@ impl Verdict {
 }
 
 /// Receives the progress and results of a comparison.
-pub trait Listener: Send {
+pub trait ComparisonListener: Send {
     /// Receives a line of output for the operator.
     fn line(&mut self, _text: String) {}
     /// These tables of a pair are compared next, in this order.
     fn tables(&mut self, _pair: &PairToCompare, _tables: &BTreeSet<TableName>) {}
     /// Receives the results for a table so far.
-    fn goes_on(&mut self, _pair: &PairToCompare, _found: &TableReport) {}
+    fn on_progress(&mut self, _pair: &PairToCompare, _found: &TableReport) {}
     /// Receives the final results for a table.
     fn compared(&mut self, _pair: &PairToCompare, _found: &TableReport) {}
     /// Whether the values of rows that differ are read too.
@@ -89,9 +89,9 @@ pub trait Listener: Send {
 }
 
 /// A listener that only prints the lines.
-struct Printed<'a>(&'a mut (dyn FnMut(String) + Send));
+struct LinePrinter<'a>(&'a mut (dyn FnMut(String) + Send));
 
-impl Listener for Printed<'_> {
+impl ComparisonListener for LinePrinter<'_> {
     fn line(&mut self, text: String) {
         (self.0)(text);
     }
@@ -116,17 +116,17 @@ pub enum VerifyError {
 /// Compares all pairs; lines of text go to `print` as they are known.
 pub async fn compare(
     pairs: Vec<PairToCompare>,
-    patience: Patience,
+    patience: RecheckLimits,
     print: &mut (dyn FnMut(String) + Send),
 ) -> Report {
-    compare_for(pairs, patience, &mut Printed(print)).await
+    compare_for(pairs, patience, &mut LinePrinter(print)).await
 }
 
 /// Compares all pairs, and reports the progress to `listener`.
 pub async fn compare_for(
     pairs: Vec<PairToCompare>,
-    patience: Patience,
-    listener: &mut dyn Listener,
+    patience: RecheckLimits,
+    listener: &mut dyn ComparisonListener,
 ) -> Report {
     let mut report = Report::default();
     let are_several = pairs.len() > 1;
@@ -149,9 +149,9 @@ pub async fn compare_for(
 
 async fn compare_pair(
     pair: &PairToCompare,
-    patience: Patience,
+    patience: RecheckLimits,
     channel: &mut report::ChannelReport,
-    listener: &mut dyn Listener,
+    listener: &mut dyn ComparisonListener,
 ) -> Result<(), VerifyError> {
     let mut left = Side::connect(&pair.left, &pair.channel).await?;
     let mut right = Side::connect(&pair.right, &pair.channel).await?;
@@ -164,8 +164,8 @@ async fn compare_pair(
     }
     let mut all: BTreeSet<TableName> = on_left.keys().chain(&on_right).cloned().collect();
     if pair.stored_objects {
-        all.extend(left.object_queues(&pair.left_tables).await?);
-        all.extend(right.object_queues(&pair.right_tables).await?);
+        all.extend(left.stored_object_names(&pair.left_tables).await?);
+        all.extend(right.stored_object_names(&pair.right_tables).await?);
     }
     listener.tables(pair, &all);
     for table in all {
@@ -201,9 +201,9 @@ async fn compare_table(
     left: &mut Side,
     right: &mut Side,
     (pair, table, transform): (&PairToCompare, &TableName, Option<&TableTransform>),
-    patience: Patience,
+    patience: RecheckLimits,
     found: &mut TableReport,
-    listener: &mut dyn Listener,
+    listener: &mut dyn ComparisonListener,
 ) -> Result<(), VerifyError> {
     let at_left = transform.map_or(table, |transform| &transform.table);
     let (on_left, on_right) = (left.facts(at_left).await?, right.facts(table).await?);
@@ -212,7 +212,7 @@ async fn compare_table(
         listener.line(format!("{table}: {line}"));
         found.shape.push(line);
     }
-    let plan = match Plan::new([at_left, table], &on_left, &on_right, transform) {
+    let plan = match ComparisonPlan::new([at_left, table], &on_left, &on_right, transform) {
         Ok(plan) => plan,
         Err(problem) => {
             listener.line(format!("could not compare: {table}: {problem}"));
@@ -234,16 +234,16 @@ async fn compare_table(
 async fn compare_rows(
     left: &mut Side,
     right: &mut Side,
-    (pair, plan): (&PairToCompare, &Plan),
-    patience: Patience,
+    (pair, plan): (&PairToCompare, &ComparisonPlan),
+    patience: RecheckLimits,
     found: &mut TableReport,
-    listener: &mut dyn Listener,
+    listener: &mut dyn ComparisonListener,
 ) -> Result<(), VerifyError> {
     let table = found.table.clone();
     let began = Instant::now();
     let mut comparison = Comparison::new(patience);
     let mut ask = comparison.start();
-    while ask != Ask::Done && found.differences.len() < listener.differences_max() {
+    while ask != ComparisonQuery::Done && found.differences.len() < listener.differences_max() {
         let answer = answer(left, right, plan, &ask).await?;
         let now = Micros(began.elapsed().as_micros() as u64);
         ask = comparison.next(answer, now);
@@ -265,12 +265,12 @@ async fn compare_rows(
             }
         }
         found.rows = comparison.findings().rows;
-        listener.goes_on(pair, found);
+        listener.on_progress(pair, found);
     }
     let given_up = comparison.findings().given_up.iter();
     let mut problems: Vec<String> =
         given_up.map(|key| format!("the row with key ({}) kept changing", plan.key_text(key))).collect();
-    if ask != Ask::Done {
+    if ask != ComparisonQuery::Done {
         problems.push(format!(
             "the remaining rows were not compared, because {} keys already differ",
             found.differences.len()
@@ -286,30 +286,30 @@ async fn compare_rows(
 async fn answer(
     left: &mut Side,
     right: &mut Side,
-    plan: &Plan,
-    ask: &Ask,
-) -> Result<ComparisonAnswer, VerifyError> {
+    plan: &ComparisonPlan,
+    ask: &ComparisonQuery,
+) -> Result<ComparisonReply, VerifyError> {
     Ok(match ask {
-        Ask::Boundary { side, after, rows } => {
+        ComparisonQuery::Boundary { side, after, rows } => {
             let asked = if *side == Which::Left { left } else { right };
-            ComparisonAnswer::Boundary(asked.boundary(plan, *side, after.as_ref(), *rows).await?)
+            ComparisonReply::Boundary(asked.boundary(plan, *side, after.as_ref(), *rows).await?)
         }
-        Ask::Digests(range) => {
+        ComparisonQuery::Digests(range) => {
             let (left, right) = tokio::try_join!(
                 left.digest(plan, Which::Left, range),
                 right.digest(plan, Which::Right, range)
             )?;
-            ComparisonAnswer::Digests { left, right }
+            ComparisonReply::Digests { left, right }
         }
-        Ask::Rows(range) => {
+        ComparisonQuery::Rows(range) => {
             let (at_left, mut at_right) = tokio::try_join!(
                 left.hashes(plan, Which::Left, range),
                 right.hashes(plan, Which::Right, range)
             )?;
-            documents::reconcile(left, right, plan, &at_left, &mut at_right).await?;
-            ComparisonAnswer::Rows { left: at_left, right: at_right }
+            json_documents::reconcile(left, right, plan, &at_left, &mut at_right).await?;
+            ComparisonReply::Rows { left: at_left, right: at_right }
         }
-        Ask::Again { keys, wait_ms } => {
+        ComparisonQuery::Again { keys, wait_ms } => {
             tokio::time::sleep(Duration::from_millis(*wait_ms)).await;
             // Both sides are always asked, because each remembers the marks that it saw last.
             let (busy_left, busy_right) =
@@ -318,10 +318,10 @@ async fn answer(
                 left.hashes_of(plan, Which::Left, keys),
                 right.hashes_of(plan, Which::Right, keys)
             )?;
-            documents::reconcile(left, right, plan, &at_left, &mut at_right).await?;
-            ComparisonAnswer::Again { left: at_left, right: at_right, busy: busy_left || busy_right }
+            json_documents::reconcile(left, right, plan, &at_left, &mut at_right).await?;
+            ComparisonReply::Again { left: at_left, right: at_right, busy: busy_left || busy_right }
         }
-        Ask::Done => unreachable!("the loop ends at it"),
+        ComparisonQuery::Done => unreachable!("the loop ends at it"),
     })
 }
 
@@ -329,7 +329,7 @@ async fn answer(
 async fn name_difference(
     left: &mut Side,
     right: &mut Side,
-    plan: &Plan,
+    plan: &ComparisonPlan,
     difference: &Difference,
 ) -> Result<Option<RowDifference>, VerifyError> {
     let missing_at = difference.missing.map(|side| match side {
@@ -339,7 +339,7 @@ async fn name_difference(
     let mut columns = Vec::new();
     if missing_at.is_none() {
         let hashes =
-            documents::column_hashes(left, right, plan, std::slice::from_ref(&difference.key)).await?;
+            json_documents::column_hashes(left, right, plan, std::slice::from_ref(&difference.key)).await?;
         // The row may have been deleted meanwhile.
         let [there, here] =
             hashes.map(|mut rows| rows.pop().flatten().unwrap_or_else(|| vec![None; plan.columns.len()]));
@@ -353,8 +353,8 @@ async fn name_difference(
 }
 
 /// Facts by name of the column.
-type ByName<'a> = BTreeMap<&'a str, &'a tables::InformationColumn>;
+type ByName<'a> = BTreeMap<&'a str, &'a tables::ColumnInfo>;
 
-fn by_name(facts: &InformationTable) -> ByName<'_> {
+fn by_name(facts: &TableInfo) -> ByName<'_> {
     facts.columns.iter().map(|column| (column.known_as.as_str(), column)).collect()
 }

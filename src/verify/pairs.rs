@@ -10,7 +10,7 @@ use weft_mysql::servers::Servers;
 
 /// Why an instance's server could not be found.
 #[derive(Debug, thiserror::Error)]
-pub enum WhereError {
+pub enum FindServerError {
     /// A password cannot be read here.
     #[error(transparent)]
     Config(#[from] ConfigError),
@@ -56,7 +56,7 @@ fn is_wanted(channel: &Channel, named: Option<&str>) -> bool {
 pub async fn from_here(
     deployment: &Deployment,
     channel: Option<&str>,
-) -> Result<Vec<PairToCompare>, WhereError> {
+) -> Result<Vec<PairToCompare>, FindServerError> {
     let directions = deployment.directions().filter(|(one, _)| is_wanted(one, channel));
     let names: BTreeSet<&String> = directions.flat_map(|(_, one)| [&one.from, &one.to]).collect();
     let mut places: BTreeMap<&str, SideServer> = BTreeMap::new();
@@ -71,11 +71,11 @@ pub async fn from_here(
 ///
 /// # Errors
 /// A password cannot be read on this machine, or none of several servers is the primary.
-pub async fn primary_of(instance: &Instance) -> Result<Endpoint, WhereError> {
+pub async fn primary_of(instance: &Instance) -> Result<Endpoint, FindServerError> {
     let endpoints: Vec<Endpoint> = instance.servers()?.iter().map(ServerAccess::endpoint).collect();
     let servers = Servers::new(&instance.name, endpoints);
     if !servers.is_known() {
-        servers.find(None).await.map_err(|error| WhereError::NoPrimary(error.to_string()))?;
+        servers.find(None).await.map_err(|error| FindServerError::NoPrimary(error.to_string()))?;
     }
     Ok(servers.primary().endpoint)
 }

@@ -3,10 +3,10 @@
 use std::fmt;
 
 use serde_json::{Value, json};
-use weft_core::tables::TableName;
+use weft_core::common::tables::TableName;
 
 use super::{PairToCompare, Verdict};
-use crate::words::counted;
+use crate::phrases::counted;
 
 /// What was found in all channels.
 #[derive(Debug, Default)]

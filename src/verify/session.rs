@@ -10,7 +10,7 @@ use mysql_common::constants::ColumnType;
 use mysql_common::row::new_row;
 use serde::{Deserialize, Serialize};
 
-use weft_mysql::ask::{Ask, RowAnswer};
+use weft_mysql::checked_query::{CheckedQuery, FromResultRow};
 use weft_mysql::conn::Conn;
 use weft_mysql::connect::{ConnectError, Endpoint, SessionRole, connect};
 use weft_mysql::dialect::{Dialect, VERSION};
@@ -86,7 +86,7 @@ impl CompareSession {
 
     /// # Errors
     /// The error of the server, or of the node that relays the query.
-    pub(super) async fn rows<T: RowAnswer>(
+    pub(super) async fn rows<T: FromResultRow>(
         &mut self,
         sql: String,
         values: &[&str],
@@ -117,7 +117,7 @@ pub async fn finds_row(place: &SideServer, sql: String) -> Result<bool, String> 
     Ok(!session.rows::<u64>(sql, &[]).await?.is_empty())
 }
 
-fn from_texts<T: RowAnswer>(texts: Vec<Option<String>>) -> Result<T, String> {
+fn from_texts<T: FromResultRow>(texts: Vec<Option<String>>) -> Result<T, String> {
     let columns: Vec<Column> = texts.iter().map(|_| Column::new(ColumnType::MYSQL_TYPE_VAR_STRING)).collect();
     let values =
         texts.into_iter().map(|text| text.map_or(Value::NULL, |text| Value::Bytes(text.into_bytes())));

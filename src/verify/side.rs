@@ -6,22 +6,22 @@ pub(super) mod objects;
 use std::collections::{BTreeMap, BTreeSet};
 
 use mysql_async::Row;
-use weft_core::ddl::tools::listed::HelperFinder;
-use weft_core::flavour::Flavour;
-use weft_core::key::PRIMARY;
-use weft_core::key::collation::{id_of, misorders_char};
-use weft_core::tables::{NameCase, TableFilter, TableName};
-use weft_core::verify::multiset::{BucketSum, BucketSums};
-use weft_core::verify::{KeyRange, RangeDigest, RowHash, RowKey, Side as Which};
+use weft_core::apply::verify::multiset::{BucketSum, BucketSums};
+use weft_core::apply::verify::{KeyRange, RangeDigest, RowHash, RowKey, Side as Which};
+use weft_core::capture::ddl::online_tools::helper_finder::HelperFinder;
+use weft_core::capture::key::PRIMARY;
+use weft_core::capture::key::collation::{id_of, misorders_char};
+use weft_core::common::flavour::Flavour;
+use weft_core::common::tables::{NameCase, TableFilter, TableName};
 use weft_mysql::key_match::{KeyMatch, values_max};
 
 use super::session::{CompareSession, SideServer};
-use super::tables::{InformationColumn, InformationTable, Plan, SHOWN_CHARS_MAX, UniqueParts};
+use super::tables::{ColumnInfo, ComparisonPlan, SHOWN_CHARS_MAX, TableInfo, UniqueParts};
 use super::{PairToCompare, VerifyError, sql};
-use weft_mysql::ask::{RowAnswer, TextRow};
+use weft_mysql::checked_query::{FromResultRow, TextRow};
 use weft_mysql::definition::{Aspect, ColumnDefinition, Definitions, KeyDefinition, Scope, TableDefinition};
 use weft_mysql::dialect::Dialect;
-use weft_mysql::names::NAME_CASE;
+use weft_mysql::table_name_case::NAME_CASE;
 
 pub(super) struct Side {
     /// Full name of the instance.
@@ -42,11 +42,11 @@ impl Side {
         Ok(Side { name: name.clone(), channel: channel.to_owned(), session, dialect, marks: None })
     }
 
-    async fn query<T: RowAnswer>(&mut self, doing: &str, sql: String) -> Result<Vec<T>, VerifyError> {
+    async fn query<T: FromResultRow>(&mut self, doing: &str, sql: String) -> Result<Vec<T>, VerifyError> {
         self.session.rows(sql, &[]).await.map_err(|error| self.failed(doing, error))
     }
 
-    async fn ask<T: RowAnswer>(
+    async fn ask<T: FromResultRow>(
         &mut self,
         doing: &str,
         sql: &str,
@@ -101,7 +101,7 @@ impl Side {
     }
 
     /// Columns and primary key of the table.
-    pub(super) async fn facts(&mut self, table: &TableName) -> Result<InformationTable, VerifyError> {
+    pub(super) async fn facts(&mut self, table: &TableName) -> Result<TableInfo, VerifyError> {
         let doing = format!("reading the definition of {table}");
         let read =
             self.definitions(&doing, Scope::Table(table), &[Aspect::Columns, Aspect::UniqueKeys]).await?;
@@ -111,12 +111,12 @@ impl Side {
         let columns =
             table.data_columns().map(|column| information_column(&table, column, flavour)).collect();
         let unique_keys = table.unique_keys.iter().filter_map(|key| contested_parts(&table, key)).collect();
-        Ok(InformationTable { columns, primary_key, key_index: table.key_index().to_owned(), unique_keys })
+        Ok(TableInfo { columns, primary_key, key_index: table.key_index().to_owned(), unique_keys })
     }
 
     pub(super) async fn boundary(
         &mut self,
-        plan: &Plan,
+        plan: &ComparisonPlan,
         which: Which,
         after: Option<&RowKey>,
         rows: u32,
@@ -129,7 +129,7 @@ impl Side {
     /// The first `rows` keys after `after`.
     pub(super) async fn keys(
         &mut self,
-        plan: &Plan,
+        plan: &ComparisonPlan,
         which: Which,
         after: Option<&RowKey>,
         rows: usize,
@@ -141,7 +141,7 @@ impl Side {
 
     pub(super) async fn digest(
         &mut self,
-        plan: &Plan,
+        plan: &ComparisonPlan,
         which: Which,
         range: &KeyRange,
     ) -> Result<RangeDigest, VerifyError> {
@@ -155,7 +155,11 @@ impl Side {
     }
 
     /// Returns the bucket sums of a whole table that has no key.
-    pub(super) async fn bucket_sums(&mut self, plan: &Plan, which: Which) -> Result<BucketSums, VerifyError> {
+    pub(super) async fn bucket_sums(
+        &mut self,
+        plan: &ComparisonPlan,
+        which: Which,
+    ) -> Result<BucketSums, VerifyError> {
         let doing = format!("hashing {}", plan.table(which));
         let rows: Vec<TextRow> = self.query(&doing, sql::bucket_sums(plan, which)).await?;
         let bucket = |row: &TextRow| match row.as_slice() {
@@ -171,7 +175,7 @@ impl Side {
     /// See [`sql::sample`].
     pub(super) async fn sample(
         &mut self,
-        plan: &Plan,
+        plan: &ComparisonPlan,
         which: Which,
         one_in: u64,
     ) -> Result<BTreeMap<String, u64>, VerifyError> {
@@ -182,7 +186,7 @@ impl Side {
 
     pub(super) async fn hashes(
         &mut self,
-        plan: &Plan,
+        plan: &ComparisonPlan,
         which: Which,
         range: &KeyRange,
     ) -> Result<Vec<(RowKey, RowHash)>, VerifyError> {
@@ -194,7 +198,7 @@ impl Side {
     /// The hashes of the rows with these keys; keys that are not there are left out.
     pub(super) async fn hashes_of(
         &mut self,
-        plan: &Plan,
+        plan: &ComparisonPlan,
         which: Which,
         keys: &[RowKey],
     ) -> Result<Vec<(RowKey, RowHash)>, VerifyError> {
@@ -230,7 +234,7 @@ impl Side {
     /// if the row does not exist.
     pub(super) async fn values(
         &mut self,
-        plan: &Plan,
+        plan: &ComparisonPlan,
         which: Which,
         key: &RowKey,
         columns: &[String],
@@ -251,7 +255,7 @@ impl Side {
     /// For each key, selects the expressions `what` from its row.
     pub(super) async fn look_up_keys(
         &mut self,
-        (plan, which): (&Plan, Which),
+        (plan, which): (&ComparisonPlan, Which),
         what: &str,
         keys: &[RowKey],
     ) -> Result<Vec<Option<TextRow>>, VerifyError> {
@@ -262,9 +266,9 @@ impl Side {
     /// For each of `values`, selects the expressions `what` from the row that has it in these columns.
     pub(super) async fn look_up(
         &mut self,
-        (plan, which): (&Plan, Which),
+        (plan, which): (&ComparisonPlan, Which),
         what: &str,
-        columns: &[&InformationColumn],
+        columns: &[&ColumnInfo],
         values: &[RowKey],
     ) -> Result<Vec<Option<TextRow>>, VerifyError> {
         let doing = format!("looking up rows of {}", plan.table(which));
@@ -307,14 +311,14 @@ impl Side {
         Ok(self.marks.replace(now.clone()).is_some_and(|before| before != now))
     }
 
-    fn hash_of(&self, row: &Row, at: usize, plan: &Plan) -> Result<RowHash, VerifyError> {
+    fn hash_of(&self, row: &Row, at: usize, plan: &ComparisonPlan) -> Result<RowHash, VerifyError> {
         let text: Option<String> = row.get_opt(at).and_then(Result::ok);
         text.and_then(|text| u128::from_str_radix(&text, 16).ok())
             .map(RowHash)
             .ok_or_else(|| self.too_long(plan))
     }
 
-    fn too_long(&self, plan: &Plan) -> VerifyError {
+    fn too_long(&self, plan: &ComparisonPlan) -> VerifyError {
         VerifyError::TooLong { side: self.name.clone(), table: plan.table(Which::Right).clone() }
     }
 }
@@ -337,18 +341,14 @@ pub(super) async fn compared_tables(
     }))
 }
 
-fn information_column(
-    table: &TableDefinition,
-    column: &ColumnDefinition,
-    flavour: Flavour,
-) -> InformationColumn {
+fn information_column(table: &TableDefinition, column: &ColumnDefinition, flavour: Flavour) -> ColumnInfo {
     let mut primary = table.unique_keys.iter().filter(|key| key.name == PRIMARY).flat_map(|key| &key.parts);
     let has_prefix = primary.any(|part| part.prefix.is_some() && part.column.as_ref() == Some(&column.name));
     let is_misordered_char = column.data_type == "char"
         && column.collation.as_ref().is_some_and(|name| misorders_char(flavour, name));
     let matching = if is_known_by_bytes(column) { KeyMatch::Bytes } else { KeyMatch::Whole };
     let ColumnDefinition { name, column_type, data_type, collation, generated, .. } = column.clone();
-    InformationColumn {
+    ColumnInfo {
         known_as: name.clone(),
         name,
         mask: None,
@@ -381,7 +381,7 @@ fn contested_parts(table: &TableDefinition, key: &KeyDefinition) -> Option<Uniqu
     is_contested.then_some(parts)
 }
 
-fn key_of(row: &Row, from: usize, plan: &Plan) -> RowKey {
+fn key_of(row: &Row, from: usize, plan: &ComparisonPlan) -> RowKey {
     RowKey(
         (from..from + plan.key_width())
             .map(|at| row.get_opt(at).and_then(Result::ok).unwrap_or_default())

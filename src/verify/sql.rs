@@ -1,11 +1,11 @@
 //! Builds the SQL queries of a comparison, which select range boundaries, digests of key ranges and hashes of
 //! rows.
 
-use weft_core::sink::literal::hex;
-use weft_core::tables::quote;
-use weft_core::verify::{KeyRange, RowKey, Side as Which};
+use weft_core::apply::applier::literal::hex;
+use weft_core::apply::verify::{KeyRange, RowKey, Side as Which};
+use weft_core::common::tables::quote;
 
-use super::tables::{InformationColumn, Plan, json_hash};
+use super::tables::{ColumnInfo, ComparisonPlan, json_hash};
 use weft_mysql::dialect::Dialect;
 use weft_mysql::key_match::{KeyComparison, after_key, all_match, candidates, joined};
 
@@ -13,12 +13,12 @@ use weft_mysql::key_match::{KeyComparison, after_key, all_match, candidates, joi
 pub(super) const KEYS_MAX: usize = 1_000;
 
 /// The key of the `rows`-th row after `after`.
-pub(super) fn boundary(plan: &Plan, side: Which, after: Option<&RowKey>, rows: u32) -> String {
+pub(super) fn boundary(plan: &ComparisonPlan, side: Which, after: Option<&RowKey>, rows: u32) -> String {
     format!("{} OFFSET {}", keys(plan, side, after, 1), rows.saturating_sub(1))
 }
 
 /// The first `rows` keys after `after`.
-pub(super) fn keys(plan: &Plan, side: Which, after: Option<&RowKey>, rows: usize) -> String {
+pub(super) fn keys(plan: &ComparisonPlan, side: Which, after: Option<&RowKey>, rows: usize) -> String {
     let range = KeyRange { after: after.cloned(), upto: None };
     let order: Vec<String> = plan.key(side).map(|column| column.sorted()).collect();
     format!(
@@ -32,7 +32,7 @@ pub(super) fn keys(plan: &Plan, side: Which, after: Option<&RowKey>, rows: usize
 /// Selects the number of rows, the number of hashes, and both halves of the hashes' XOR. There are fewer
 /// hashes if a row is too long. The LIMIT keeps the server from inlining `h`, which would hash each row three
 /// times.
-pub(super) fn digest(plan: &Plan, side: Which, range: &KeyRange) -> String {
+pub(super) fn digest(plan: &ComparisonPlan, side: Which, range: &KeyRange) -> String {
     format!(
         "SELECT COUNT(*), COUNT(h), IFNULL(BIT_XOR(CAST(CONV(LEFT(h,16),16,10) AS UNSIGNED)),0), \
          IFNULL(BIT_XOR(CAST(CONV(RIGHT(h,16),16,10) AS UNSIGNED)),0) FROM (SELECT {} h {} LIMIT {}) d",
@@ -44,7 +44,7 @@ pub(super) fn digest(plan: &Plan, side: Which, range: &KeyRange) -> String {
 
 /// For each of 4,096 buckets of a table without a key: its number in hexadecimal, its rows, and the sum of 64 bits of their
 /// hashes. Rows that are too long for a hash are in the bucket NULL.
-pub(super) fn bucket_sums(plan: &Plan, side: Which) -> String {
+pub(super) fn bucket_sums(plan: &ComparisonPlan, side: Which) -> String {
     let hash = plan.row_hash(side);
     format!(
         "SELECT LEFT({hash},3), COUNT(*), CAST(SUM(CAST(CONV(RIGHT({hash},16),16,10) AS UNSIGNED)) AS CHAR) FROM {} t \
@@ -55,7 +55,7 @@ pub(super) fn bucket_sums(plan: &Plan, side: Which) -> String {
 }
 
 /// About one in so many of the different rows of a table without a key: the hash, and how often the table has the row.
-pub(super) fn sample(plan: &Plan, side: Which, one_in: u64) -> String {
+pub(super) fn sample(plan: &ComparisonPlan, side: Which, one_in: u64) -> String {
     let hash = plan.row_hash(side);
     format!(
         "SELECT {hash}, COUNT(*) FROM {} t WHERE ({}) AND CAST(CONV(LEFT({hash},8),16,10) AS UNSIGNED) MOD {one_in} = 0 \
@@ -66,22 +66,28 @@ pub(super) fn sample(plan: &Plan, side: Which, one_in: u64) -> String {
 }
 
 /// Hash and key of each row.
-pub(super) fn hashes(plan: &Plan, side: Which, range: &KeyRange) -> String {
+pub(super) fn hashes(plan: &ComparisonPlan, side: Which, range: &KeyRange) -> String {
     format!("SELECT {},{} {}", plan.row_hash(side), plan.key_texts(side), from(plan, side, range))
 }
 
 /// Selects the list index and `what` for each of these keys whose row exists.
-pub(super) fn by_keys(dialect: Dialect, plan: &Plan, side: Which, what: &str, keys: &[RowKey]) -> String {
+pub(super) fn by_keys(
+    dialect: Dialect,
+    plan: &ComparisonPlan,
+    side: Which,
+    what: &str,
+    keys: &[RowKey],
+) -> String {
     by_values(dialect, plan, side, what, &plan.key(side).collect::<Vec<_>>(), keys)
 }
 
 /// Like [`by_keys`], for the columns of any unique key.
 pub(super) fn by_values(
     dialect: Dialect,
-    plan: &Plan,
+    plan: &ComparisonPlan,
     side: Which,
     what: &str,
-    columns: &[&InformationColumn],
+    columns: &[&ColumnInfo],
     keys: &[RowKey],
 ) -> String {
     let row_word = dialect.row_word();
@@ -112,7 +118,7 @@ pub(super) fn by_values(
 }
 
 /// The column and a value, in the forms in which they are compared.
-fn compared(column: &InformationColumn, value: String) -> KeyComparison {
+fn compared(column: &ColumnInfo, value: String) -> KeyComparison {
     let name = format!("t.{}", quote(&column.name));
     let (name, value) = match (column.text_collation(), column.data_type.as_str()) {
         (Some(collation), _) => {
@@ -146,7 +152,7 @@ pub(super) fn normalized_hashes(texts: &[String]) -> String {
     )
 }
 
-fn from(plan: &Plan, side: Which, range: &KeyRange) -> String {
+fn from(plan: &ComparisonPlan, side: Which, range: &KeyRange) -> String {
     let mut bounds: Vec<String> = plan.condition(side).map(str::to_owned).into_iter().collect();
     if let Some(after) = &range.after {
         // The bound on the first column lets the optimizer use a range.
@@ -161,14 +167,14 @@ fn from(plan: &Plan, side: Which, range: &KeyRange) -> String {
     format!("FROM {} t FORCE INDEX ({}){filter}", plan.table(side).quoted(), quote(plan.key_index(side)))
 }
 
-fn first(plan: &Plan, side: Which, key: &RowKey, sign: char) -> String {
+fn first(plan: &ComparisonPlan, side: Which, key: &RowKey, sign: char) -> String {
     let mut columns = plan.key(side).zip(&key.0);
     let bound =
         columns.next().map(|(column, text)| format!("{}{sign}={}", column.sorted(), column.literal(text)));
     bound.unwrap_or_default()
 }
 
-fn strictly_after(plan: &Plan, side: Which, key: &RowKey) -> String {
+fn strictly_after(plan: &ComparisonPlan, side: Which, key: &RowKey) -> String {
     let columns = plan.key(side).zip(&key.0).map(|(column, text)| {
         let (name, literal) = (column.sorted(), column.literal(text));
         [format!("{name}>{literal}"), format!("{name}={literal}")]

@@ -6,22 +6,22 @@ pub mod surplus;
 use std::collections::{BTreeMap, BTreeSet};
 
 use weft_actors::repair::rows::RowDelta;
-use weft_core::catalog::is_same_column;
-use weft_core::filter::transform::TableTransform;
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
-use weft_core::verify::compare::{Ask, Comparison};
-use weft_core::verify::multiset::{BucketSums, total_rows};
-use weft_core::verify::recorded::as_shown;
-use weft_core::verify::settle::Patience;
-use weft_core::verify::{RowKey, Side as Which, SurveyCursor};
-use weft_mysql::ask::TextRow;
+use weft_core::apply::verify::compare::{Comparison, ComparisonQuery};
+use weft_core::apply::verify::multiset::{BucketSums, total_rows};
+use weft_core::apply::verify::recheck::RecheckLimits;
+use weft_core::apply::verify::recorded::as_shown;
+use weft_core::apply::verify::{ComparisonCursor, RowKey, Side as Which};
+use weft_core::common::catalog::is_same_column;
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
+use weft_core::transport::filter::transform::TableTransform;
+use weft_mysql::checked_query::TextRow;
 use weft_mysql::key_match::KeyMatch;
 
 use super::session::SideServer;
 use super::side::{Side, compared_tables};
-use super::tables::{InformationColumn, InformationTable, Plan, UniqueParts};
-use super::{PairToCompare, VerifyError, answer, documents, keyless};
+use super::tables::{ColumnInfo, ComparisonPlan, TableInfo, UniqueParts};
+use super::{PairToCompare, VerifyError, answer, json_documents, keyless};
 
 /// One step of the comparison ends at this many rows, or this many differing keys.
 const STRETCH_ROWS: u64 = 50_000;
@@ -41,9 +41,9 @@ pub struct TableCopy {
 pub struct Survey {
     sides: Vec<Side>,
     /// How each instance is compared with the first. The first is paired with itself.
-    plans: Vec<Plan>,
+    plans: Vec<ComparisonPlan>,
     /// The `known_as` of their columns is the name at the first instance.
-    tables: Vec<InformationTable>,
+    tables: Vec<TableInfo>,
 }
 
 /// Lists the tables that either side has, by their names at the left, with their estimated rows there.
@@ -94,7 +94,7 @@ impl Survey {
                 )));
             }
             let first = survey.tables.first().unwrap_or(&own).clone().transformed(transform.as_ref());
-            let plan = Plan::new([&copies[0].table, table], &first, &own, transform.as_ref());
+            let plan = ComparisonPlan::new([&copies[0].table, table], &first, &own, transform.as_ref());
             survey.plans.push(plan.map_err(VerifyError::Unfit)?);
             for column in &mut own.columns {
                 if let Some(same) =
@@ -124,11 +124,11 @@ impl Survey {
     }
 
     /// Resets the cursor to the first row, unless it belongs to these instances and this primary key.
-    pub fn aim(&self, cursor: &mut SurveyCursor) {
+    pub fn aim(&self, cursor: &mut ComparisonCursor) {
         let names: Vec<&str> = self.sides.iter().map(|side| side.name.as_str()).collect();
         let of = format!("{}: {}", names.join(", "), self.tables[0].primary_key.join(", "));
         if cursor.of != of {
-            *cursor = SurveyCursor { of, ..SurveyCursor::default() };
+            *cursor = ComparisonCursor { of, ..ComparisonCursor::default() };
         }
     }
 
@@ -145,7 +145,7 @@ impl Survey {
     }
 
     /// Compares a table without a key at all instances, so that it is a suspect only once.
-    async fn suspect_whole(&mut self, cursor: &mut SurveyCursor) -> Result<Vec<RowKey>, VerifyError> {
+    async fn suspect_whole(&mut self, cursor: &mut ComparisonCursor) -> Result<Vec<RowKey>, VerifyError> {
         let (mut rows, mut is_suspect) = (0, false);
         for at in 1..self.sides.len() {
             let [first, other] = self.bucket_sums(at).await?;
@@ -157,20 +157,23 @@ impl Survey {
 
     /// Compares the next range of rows, and advances the cursor. Returns the keys that differ or have a
     /// change in flight, or `None` if everything has been compared.
-    pub async fn suspects(&mut self, cursor: &mut SurveyCursor) -> Result<Option<Vec<RowKey>>, VerifyError> {
+    pub async fn suspects(
+        &mut self,
+        cursor: &mut ComparisonCursor,
+    ) -> Result<Option<Vec<RowKey>>, VerifyError> {
         self.aim(cursor);
         if self.is_keyless() && cursor.done + 1 < self.sides.len() {
             return self.suspect_whole(cursor).await.map(Some);
         }
         let (first, others) = self.sides.split_first_mut().expect("a channel has instances");
         let Some(other) = others.get_mut(cursor.done) else { return Ok(None) };
-        let patience = Patience { quiet_us: 0, busy_us: 0, give_up_us: u64::MAX };
+        let patience = RecheckLimits { quiet_us: 0, busy_us: 0, give_up_us: u64::MAX };
         let mut comparison = Comparison::new(patience).behind(cursor.after.take());
         let mut ask = comparison.start();
-        while !matches!(ask, Ask::Done | Ask::Again { .. }) {
+        while !matches!(ask, ComparisonQuery::Done | ComparisonQuery::Again { .. }) {
             let is_enough =
                 comparison.watched() >= STRETCH_KEYS || comparison.findings().rows >= STRETCH_ROWS;
-            if is_enough && matches!(ask, Ask::Boundary { .. }) {
+            if is_enough && matches!(ask, ComparisonQuery::Boundary { .. }) {
                 break;
             }
             ask = comparison
@@ -188,7 +191,7 @@ impl Survey {
         let mut rows = vec![vec![RowDelta::Same]; keys.len()];
         let (first, others) = self.sides.split_first_mut().expect("a channel has instances");
         for (other, plan) in others.iter_mut().zip(&self.plans[1..]) {
-            let [left, right] = documents::column_hashes(first, other, plan, keys).await?;
+            let [left, right] = json_documents::column_hashes(first, other, plan, keys).await?;
             for (row, pair) in rows.iter_mut().zip(left.into_iter().zip(right)) {
                 row.push(match pair {
                     (left, right) if left == right => RowDelta::Same,
@@ -253,8 +256,7 @@ impl Survey {
     /// stop a direction.
     pub fn lacking(&self, of: usize) -> Option<(&str, &str)> {
         self.tables[of].columns.iter().filter(|column| !column.generated).find_map(|column| {
-            let lacks =
-                |table: &InformationTable| table.columns.iter().all(|one| one.known_as != column.known_as);
+            let lacks = |table: &TableInfo| table.columns.iter().all(|one| one.known_as != column.known_as);
             Some((column.name.as_str(), self.sides[self.tables.iter().position(lacks)?].name.as_str()))
         })
     }
@@ -267,7 +269,7 @@ impl Survey {
     /// The key of a row as the conflict log has it: a JSON object of its columns.
     pub fn key_of(&self, row: &str) -> Option<RowKey> {
         let values: BTreeMap<String, serde_json::Value> = serde_json::from_str(row).ok()?;
-        let value = |column: &InformationColumn| match values.get(&column.name)? {
+        let value = |column: &ColumnInfo| match values.get(&column.name)? {
             serde_json::Value::String(text) => column.typed(&as_shown(text, &column.column_type)?),
             number => column.typed(&number.to_string()),
         };
@@ -310,10 +312,10 @@ impl Survey {
 }
 
 /// The columns as the key compares them. None: one is missing there, or masked.
-fn columns_of(table: &InformationTable, parts: &[(String, KeyMatch)]) -> Option<Vec<InformationColumn>> {
+fn columns_of(table: &TableInfo, parts: &[(String, KeyMatch)]) -> Option<Vec<ColumnInfo>> {
     let column = |(name, matching): &(String, KeyMatch)| {
         let column = table.columns.iter().find(|one| one.known_as == *name && one.mask.is_none())?;
-        Some(InformationColumn { matching: *matching, ..column.clone() })
+        Some(ColumnInfo { matching: *matching, ..column.clone() })
     };
     parts.iter().map(column).collect()
 }

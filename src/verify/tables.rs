@@ -1,12 +1,12 @@
 //! Plans how a table is compared. From its definitions at both sides, it builds SQL expressions that give
 //! equal hashes exactly if the values are equal, even if types or names differ.
 
-use weft_core::filter::transform::TableTransform;
-use weft_core::filter::transform::mask::Mask;
-use weft_core::tables::{TableName, quote};
-use weft_core::verify::forms::TypePair;
-use weft_core::verify::text_key::{is_unicode, stored_form};
-use weft_core::verify::{RowKey, Side as Which, from_hex};
+use weft_core::apply::verify::forms::TypePair;
+use weft_core::apply::verify::text_key::{is_unicode, stored_form};
+use weft_core::apply::verify::{RowKey, Side as Which, from_hex};
+use weft_core::common::tables::{TableName, quote};
+use weft_core::transport::filter::transform::TableTransform;
+use weft_core::transport::filter::transform::mask::Mask;
 use weft_mysql::key_match::KeyMatch;
 
 use super::session::SideServer;
@@ -17,7 +17,7 @@ pub(super) const SHOWN_CHARS_MAX: usize = 80;
 
 /// A column as the information schema describes it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct InformationColumn {
+pub(super) struct ColumnInfo {
     pub name: String,
     /// Its name on the right side.
     pub known_as: String,
@@ -31,15 +31,15 @@ pub(super) struct InformationColumn {
     pub collation: Option<String>,
     pub generated: bool,
     /// A range of the primary key's index may miss rows: the column has a prefix in it, or see
-    /// [`weft_core::key::collation::misorders_char`].
+    /// [`weft_core::capture::key::collation::misorders_char`].
     pub is_misordered: bool,
     /// How rows are looked up by it. As a column of the table, it identifies rows as their key hashes do.
     pub matching: KeyMatch,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct InformationTable {
-    pub columns: Vec<InformationColumn>,
+pub(super) struct TableInfo {
+    pub columns: Vec<ColumnInfo>,
     /// Names of the primary key's columns, in key order.
     pub primary_key: Vec<String>,
     /// The name of the primary key's index.
@@ -65,9 +65,9 @@ enum ValueKind {
     Quoted,
 }
 
-impl InformationTable {
+impl TableInfo {
     /// The left side's columns, with what the right side makes of them.
-    pub(super) fn transformed(mut self, transform: Option<&TableTransform>) -> InformationTable {
+    pub(super) fn transformed(mut self, transform: Option<&TableTransform>) -> TableInfo {
         let Some(transform) = transform else { return self };
         for column in &mut self.columns {
             column.known_as = transform.target_column(&column.name).to_owned();
@@ -80,7 +80,7 @@ impl InformationTable {
     }
 }
 
-impl InformationColumn {
+impl ColumnInfo {
     fn kind(&self) -> ValueKind {
         match self.data_type.as_str() {
             "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "decimal" | "double" | "year" => {
@@ -117,7 +117,7 @@ impl InformationColumn {
     }
 
     /// The expression that this side compares with the `other` column. Equal bytes mean equal values.
-    fn value(&self, other: &InformationColumn, side: Which) -> String {
+    fn value(&self, other: &ColumnInfo, side: Which) -> String {
         let has_same_charset = self.charset() == other.charset();
         let types = TypePair { side, own: &self.column_type, other: &other.column_type, has_same_charset };
         let is_masked = self.mask.is_some() || other.mask.is_some();
@@ -131,9 +131,9 @@ impl InformationColumn {
     }
 
     /// The stored value without any conversion, where the other side's column stores its values in the same way.
-    fn exact(&self, other: &InformationColumn) -> Option<String> {
+    fn exact(&self, other: &ColumnInfo) -> Option<String> {
         let name = format!("t.{}", quote(&self.name));
-        let is_floating = |column: &InformationColumn| matches!(&*column.data_type, "float" | "double");
+        let is_floating = |column: &ColumnInfo| matches!(&*column.data_type, "float" | "double");
         if self.mask.is_some() || other.mask.is_some() {
             None
         } else if self.charset().is_some() && self.charset() == other.charset() {
@@ -150,7 +150,7 @@ impl InformationColumn {
         }
     }
 
-    /// What the right side is to have in the column, in the form of [`InformationColumn::plain`].
+    /// What the right side is to have in the column, in the form of [`ColumnInfo::plain`].
     fn compared(&self) -> String {
         let Some(mask) = self.mask else { return self.plain() };
         let name = format!("t.{}", quote(&self.name));
@@ -190,7 +190,7 @@ impl InformationColumn {
         self.collation.as_deref().filter(|_| self.kind() == ValueKind::Text)
     }
 
-    /// The value of a key column as text for [`RowKey`]; [`InformationColumn::literal`] reads it.
+    /// The value of a key column as text for [`RowKey`]; [`ColumnInfo::literal`] reads it.
     pub(super) fn key_text(&self) -> String {
         let name = match self.matching.prefix() {
             Some(length) => format!("LEFT(t.{},{length})", quote(&self.name)),
@@ -266,13 +266,13 @@ impl InformationColumn {
 #[derive(Debug, Clone)]
 pub(super) struct ComparedColumn {
     pub name: String,
-    /// The expressions of [`Plan::row_hash`], left and right.
+    /// The expressions of [`ComparisonPlan::row_hash`], left and right.
     value: [String; 2],
     /// The expressions that display the value, left and right.
     shown: [String; 2],
     /// The expressions in `value` give fixed-length hashes.
     is_hashed: bool,
-    /// It holds JSON documents, which a side may store as text: see [`super::documents`].
+    /// It holds JSON documents, which a side may store as text: see [`super::json_documents`].
     pub is_document: bool,
     /// The value in UTF-8, left and right; None: it is no text, or is masked.
     pub text: [Option<String>; 2],
@@ -283,21 +283,21 @@ fn hash(value: &str) -> String {
     format!("LEFT(SHA2({value},256),32)")
 }
 
-/// What [`Plan::column_hashes`] gives for a JSON column with this value.
+/// What [`ComparisonPlan::column_hashes`] gives for a JSON column with this value.
 pub(super) fn json_hash(document: &str) -> String {
     hash(&hash(&format!("CAST({document} AS BINARY)")))
 }
 
 /// How a table is compared. Expressions take the table as `t`.
 #[derive(Debug)]
-pub(super) struct Plan {
+pub(super) struct ComparisonPlan {
     /// The table's names, left and right.
     tables: [TableName; 2],
     /// The condition for the left side's rows that are replicated to the right.
     condition: Option<String>,
     pub columns: Vec<ComparedColumn>,
     /// The primary key's columns, left and right, in key order.
-    key: Vec<[InformationColumn; 2]>,
+    key: Vec<[ColumnInfo; 2]>,
     /// The names of its indexes, left and right.
     key_indexes: [String; 2],
     /// A third instance that normalizes documents, if both sides store them as text.
@@ -311,15 +311,15 @@ const fn index(side: Which) -> usize {
     }
 }
 
-impl Plan {
+impl ComparisonPlan {
     /// # Errors
     /// Why the table cannot be compared, and what to do.
     pub(super) fn new(
         tables: [&TableName; 2],
-        left: &InformationTable,
-        right: &InformationTable,
+        left: &TableInfo,
+        right: &TableInfo,
         transform: Option<&TableTransform>,
-    ) -> Result<Plan, String> {
+    ) -> Result<ComparisonPlan, String> {
         if left.primary_key != right.primary_key {
             return Err(String::from(
                 "the table's primary key differs between the sites; alter it so that it has the same \
@@ -327,22 +327,20 @@ impl Plan {
             ));
         }
         let there = by_name(right);
-        let both = |column: &InformationColumn| {
-            Some([column.clone(), (*there.get(column.known_as.as_str())?).clone()])
-        };
+        let both =
+            |column: &ColumnInfo| Some([column.clone(), (*there.get(column.known_as.as_str())?).clone()]);
         let columns = left.columns.iter().filter_map(both).filter(|[a, b]| !a.generated && !b.generated);
         let columns = columns
             .map(|pair| {
-                let long = pair.iter().any(InformationColumn::is_long);
+                let long = pair.iter().any(ColumnInfo::is_long);
                 let value = [pair[0].value(&pair[1], Which::Left), pair[1].value(&pair[0], Which::Right)];
                 let value = value.map(|plain| if long { hash(&plain) } else { plain });
                 let is_masked = pair.iter().any(|column| column.mask.is_some());
                 let text = pair
                     .each_ref()
                     .map(|column| (column.kind() == ValueKind::Text && !is_masked).then(|| column.plain()));
-                let is_document =
-                    pair.iter().any(InformationColumn::is_json) && text.iter().any(Option::is_some);
-                let shown = pair.each_ref().map(InformationColumn::beginning);
+                let is_document = pair.iter().any(ColumnInfo::is_json) && text.iter().any(Option::is_some);
+                let shown = pair.each_ref().map(ColumnInfo::beginning);
                 ComparedColumn {
                     name: pair[1].name.clone(),
                     value,
@@ -358,7 +356,7 @@ impl Plan {
         let condition = transform.and_then(|transform| transform.condition.as_ref());
         let condition = condition.map(|condition| condition::sql(&condition.expr));
         let key_indexes = [left, right].map(|table| table.key_index.clone());
-        Ok(Plan {
+        Ok(ComparisonPlan {
             tables: tables.map(TableName::clone),
             condition,
             columns,
@@ -418,7 +416,7 @@ impl Plan {
     }
 
     /// The primary key's columns on this side.
-    pub(super) fn key(&self, side: Which) -> impl Iterator<Item = &InformationColumn> {
+    pub(super) fn key(&self, side: Which) -> impl Iterator<Item = &ColumnInfo> {
         self.key.iter().map(move |pair| &pair[index(side)])
     }
 
@@ -429,7 +427,7 @@ impl Plan {
 
     /// The key as texts, one expression a column.
     pub(super) fn key_texts(&self, side: Which) -> String {
-        self.key(side).map(InformationColumn::key_text).collect::<Vec<_>>().join(",")
+        self.key(side).map(ColumnInfo::key_text).collect::<Vec<_>>().join(",")
     }
 
     /// Whether the table has no key, and is compared as a whole: see [`super::keyless`].
@@ -456,10 +454,10 @@ impl Plan {
 
 /// Describes the columns that only one side has.
 pub(super) fn shape_differences(
-    (left, on_left): (&str, &InformationTable),
-    (right, on_right): (&str, &InformationTable),
+    (left, on_left): (&str, &TableInfo),
+    (right, on_right): (&str, &TableInfo),
 ) -> Vec<String> {
-    let lacking = |from: &InformationTable, there: &InformationTable, name: &str| -> Vec<String> {
+    let lacking = |from: &TableInfo, there: &TableInfo, name: &str| -> Vec<String> {
         let known = by_name(there);
         let missing = from.columns.iter().filter(|column| !known.contains_key(column.known_as.as_str()));
         missing.map(|column| format!("column {} is missing at {name}", column.known_as)).collect()

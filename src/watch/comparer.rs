@@ -4,15 +4,15 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::time::Instant;
-use weft_core::repair::Authority;
-use weft_core::tables::TableName;
-use weft_core::verify::round::TableRounds;
+use weft_core::apply::repair::Authority;
+use weft_core::apply::verify::round::TableRounds;
+use weft_core::common::tables::TableName;
 
 use crate::config::{Channel, Deployment};
-use crate::repair::mend::{MendTerms, TableMender};
 use crate::repair::report::RepairKey;
 use crate::repair::scope::TableScope;
 use crate::repair::sites::{RepairError, RepairSites};
+use crate::repair::table_repair::{RepairTerms, TableRepairer};
 use crate::verify::survey::{Survey, tables_of};
 use crate::verify::{VerifyError, pairs};
 
@@ -88,7 +88,7 @@ impl Comparer<'_> {
         drop(survey);
         if !suspects.is_empty() {
             rounds.walk.different +=
-                self.differing(scope, async |mender| mender.mend(&suspects).await).await?;
+                self.differing(scope, async |repairer| repairer.repair_keys(&suspects).await).await?;
         }
         // The cursor advances only now, so that the stretch is compared again if the suspects could not be
         // checked.
@@ -101,13 +101,17 @@ impl Comparer<'_> {
     pub async fn differing(
         &self,
         scope: TableScope,
-        look: impl AsyncFnOnce(&mut TableMender<'_>) -> Result<(), RepairError>,
+        look: impl AsyncFnOnce(&mut TableRepairer<'_>) -> Result<(), RepairError>,
     ) -> Result<u64, RepairError> {
         let count = AtomicU64::new(0);
         let report = |_: RepairKey| _ = count.fetch_add(1, Ordering::Relaxed);
-        let terms =
-            MendTerms { channel: &self.channel.name, who: "", authority: Authority::Nobody, applies: false };
-        look(&mut TableMender::open(self.sites, scope, terms, report).await?).await?;
+        let terms = RepairTerms {
+            channel: &self.channel.name,
+            who: "",
+            authority: Authority::Nobody,
+            applies: false,
+        };
+        look(&mut TableRepairer::open(self.sites, scope, terms, report).await?).await?;
         Ok(count.into_inner())
     }
 }

@@ -2,7 +2,7 @@
 //! instance's table `weft.unverified`, and the serving node keeps a copy to schedule comparisons. They are
 //! unrelated to the marks in `weft.mark`.
 
-mod shown;
+mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -10,12 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{Mutex, Notify};
-use weft_actors::board::Board;
 use weft_actors::ports::SourceError;
-use weft_core::tables::{TableFilter, TableName};
-use weft_core::time::Micros;
-use weft_core::unverified::{DoubtCause, StoredDoubt};
-use weft_core::verify::agenda::Agenda;
+use weft_actors::shared_cell::SharedCell;
+use weft_core::apply::verify::schedule::ComparisonSchedule;
+use weft_core::common::tables::{TableFilter, TableName};
+use weft_core::common::time::Micros;
+use weft_core::common::unverified::{DoubtCause, StoredDoubt};
 use weft_mysql::servers::Servers;
 use weft_mysql::unverified::DoubtStore;
 
@@ -38,11 +38,11 @@ pub struct InstanceMarks {
 }
 
 pub struct ChannelMarks {
-    pub agenda: Board<Agenda>,
+    pub agenda: SharedCell<ComparisonSchedule>,
     /// Notified when the agenda may have new work.
     pub changed: Notify,
     /// Tables whose known difference is gone, for continuous comparison to take over.
-    pub equal_again: Board<BTreeSet<TableName>>,
+    pub equal_again: SharedCell<BTreeSet<TableName>>,
     /// The channel's tables, by their names at the instance.
     tables: TableFilter,
 }
@@ -62,9 +62,9 @@ impl InstanceMarks {
         let channels = deployment.channels.values().filter(|one| findings::instances(one).contains(instance));
         let channels = channels.map(|channel| {
             let marks = ChannelMarks {
-                agenda: Board::default(),
+                agenda: SharedCell::default(),
                 changed: Notify::new(),
-                equal_again: Board::default(),
+                equal_again: SharedCell::default(),
                 tables: channel.tables_at(instance),
             };
             (channel.name.clone(), marks)
@@ -80,7 +80,7 @@ impl InstanceMarks {
 
     /// Runs while this node serves the instance. While the database is down, the marks that were read last stay.
     pub async fn keep_reading(&self) -> Infallible {
-        let _forgets = Forgets(self);
+        let _clear_marks = ClearMarksOnDrop(self);
         loop {
             if self.servers.is_known()
                 && let Err(error) = self.read().await
@@ -120,7 +120,7 @@ impl InstanceMarks {
         self.store.clear(mark).await
     }
 
-    /// Records the result of comparing a table. Only the [resolver](super::resolver) clears an unverified
+    /// Records the result of comparing a table. Only the [resolver](super::rechecker) clears an unverified
     /// table's mark, because only it first waits for the change in question. Other results merely make it
     /// retry sooner.
     pub async fn take(
@@ -162,7 +162,7 @@ impl InstanceMarks {
         let mut marks = self.store.read().await?;
         marks.retain(|mark| {
             mark.channel.as_deref() == Some(channel)
-                && table.is_none_or(|table| shown::table_of(mark) == table)
+                && table.is_none_or(|table| status::table_of(mark) == table)
         });
         for mark in &marks {
             self.store.clear(mark).await?;
@@ -173,11 +173,11 @@ impl InstanceMarks {
 }
 
 /// Clears the status and the metrics when this node stops serving the instance.
-struct Forgets<'a>(&'a InstanceMarks);
+struct ClearMarksOnDrop<'a>(&'a InstanceMarks);
 
-impl Drop for Forgets<'_> {
+impl Drop for ClearMarksOnDrop<'_> {
     fn drop(&mut self) {
-        self.0.channels.values().for_each(|channel| channel.agenda.set(Agenda::default()));
+        self.0.channels.values().for_each(|channel| channel.agenda.set(ComparisonSchedule::default()));
         self.0.measure();
     }
 }

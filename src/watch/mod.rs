@@ -1,10 +1,10 @@
 //! Compares tables across sites automatically, in the background. There are two kinds of such comparisons.
 //!
 //! **Continuous comparison** (`verify`): the node that applies a channel's first direction compares its
-//! tables round after round, and stores its progress in that target. [`weft_core::verify::round`] sets the
+//! tables round after round, and stores its progress in that target. [`weft_core::apply::verify::round`] sets the
 //! pace.
 //!
-//! **Marked tables** ([`weft_core::unverified`]): the node that serves an instance compares the tables that
+//! **Marked tables** ([`weft_core::common::unverified`]): the node that serves an instance compares the tables that
 //! are marked there as unverified or as different, until they are equal.
 //!
 //! Both work like a repair without `--apply`. All instances that share a table take part, and a change that
@@ -13,15 +13,15 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | `comparer` | Compares the next part of a table. |
-//! | `watcher` | Runs the rounds of continuous comparison. |
+//! | `continuous` | Runs the rounds of continuous comparison. |
 //! | `report` | Reports on those rounds. |
 //! | `marks` | Tracks and reports the marked tables of one instance. |
 //! | `orphans` | Handles rows that arrived without their parent rows. |
-//! | `resolver` | Compares marked tables, and clears their marks. |
+//! | `rechecker` | Compares marked tables, and clears their marks. |
 
 pub mod comparer;
+pub mod continuous;
 pub mod marks;
 pub mod orphans;
+pub mod rechecker;
 pub mod report;
-pub mod resolver;
-pub mod watcher;

@@ -1,4 +1,4 @@
-//! Works through the [orphans](weft_core::cascade::settle), which are rows without a parent row, that one
+//! Works through the [orphans](weft_core::transport::cascade::settle), which are rows without a parent row, that one
 //! two-way channel has recorded at one instance. Once the changes in flight have arrived, it applies the
 //! foreign key's action to each row, repairs it, or raises an alert.
 
@@ -9,19 +9,21 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use weft_actors::metrics;
 use weft_actors::ports::Target;
-use weft_core::cascade::{CascadeGraph, OrphanFate, OrphanProblem, OrphanState, SETTLING_ROUNDS, settle};
-use weft_core::ledger::answers::room_renewal_us;
-use weft_core::repair::Authority;
-use weft_core::tables::{TableName, quote};
+use weft_core::apply::repair::Authority;
+use weft_core::capture::ledger::compensations::room_renewal_us;
+use weft_core::common::tables::{TableName, quote};
+use weft_core::transport::cascade::{
+    CascadeGraph, OrphanFate, OrphanProblem, OrphanState, SETTLING_ROUNDS, settle,
+};
 use weft_mysql::apply::orphan_log::{OrphanLog, OrphanRecord, RecordedRow, ReferencedValue};
 use weft_mysql::connect::ConnectError;
 use weft_mysql::servers::Servers;
 
 use super::comparer::{Comparer, is_of_table};
-use crate::repair::mend::{MendTerms, TableMender};
 use crate::repair::report::RepairKey;
 use crate::repair::scope::TableScope;
 use crate::repair::sites::RepairError;
+use crate::repair::table_repair::{RepairTerms, TableRepairer};
 use crate::repair::{barrier, findings};
 use crate::verify::session::finds_row;
 
@@ -95,15 +97,14 @@ impl OrphanSettler<'_> {
     /// Settles the records after this id, and returns the last of them, or 0 if there was none.
     async fn page(
         &self,
-        kept: &mut Option<OrphanLog>,
+        open_log: &mut Option<OrphanLog>,
         (after, room_left): (u64, &mut Instant),
         graph: &CascadeGraph,
     ) -> Result<u64, SettlingError> {
-        let log = match kept {
+        let log = match open_log {
             Some(log) => log,
-            None => {
-                kept.insert(OrphanLog::open(self.servers, self.instance, &self.comparer.channel.name).await?)
-            }
+            None => open_log
+                .insert(OrphanLog::open(self.servers, self.instance, &self.comparer.channel.name).await?),
         };
         if room_left.elapsed() > self.room_renewal() {
             log.leave_room().await?;
@@ -270,9 +271,10 @@ impl OrphanSettler<'_> {
     ) -> Result<(), RepairError> {
         let (scope, report) = (self.scope(table)?, |_: RepairKey| ());
         let authority = Authority::Ranked(vec![scope.writer(self.instance)?]);
-        let terms = MendTerms { channel: &self.comparer.channel.name, who: "weft", authority, applies: true };
+        let terms =
+            RepairTerms { channel: &self.comparer.channel.name, who: "weft", authority, applies: true };
         let rows = Vec::from_iter(records.iter().map(|record| record.row.clone()));
-        TableMender::open(self.comparer.sites, scope, terms, report).await?.mend_rows(&rows).await
+        TableRepairer::open(self.comparer.sites, scope, terms, report).await?.repair_logged_rows(&rows).await
     }
 
     async fn alert(

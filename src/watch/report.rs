@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use weft_actors::metrics;
 use weft_actors::status::VerifyStatus;
-use weft_core::tables::TableName;
-use weft_core::verify::round::{RoundLimits, TableRounds, forecast};
+use weft_core::apply::verify::round::{RoundLimits, TableRounds, forecast};
+use weft_core::common::tables::TableName;
 
 /// The tables of a channel by their names at its first instance, each with the server's estimate of its rows.
 pub type WatchedTables = BTreeMap<TableName, (TableRounds, u64)>;

@@ -7,15 +7,17 @@ use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use tempfile::TempDir;
 use weft_actors::ports::EventBuffer;
-use weft_core::buffer::frame;
-use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem};
-use weft_core::instance::InstanceId;
-use weft_core::key_hash::KeyHash;
-use weft_core::scn::Scn;
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
-use weft_core::transaction::{Body, RowKind, RowStamp, Rows, Span, TableUse, Transaction, TransactionHeader};
-use weft_core::version::Version;
+use weft_core::capture::buffer::frame;
+use weft_core::common::catalog::{CatalogEntry, CatalogId, CatalogItem};
+use weft_core::common::instance::InstanceId;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{
+    Body, RowKind, RowStamp, Rows, Span, TableUse, Transaction, TransactionHeader,
+};
+use weft_core::common::version::Version;
 use weft_storage::buffer::{BufferOptions, MmapBuffer};
 
 /// Rows of all transactions together.

@@ -6,9 +6,9 @@ use std::fs;
 use std::path::Path;
 
 use reqwest::{Client, RequestBuilder};
-use weft::admin::{AuditEntry, Caller, ChannelView, Served, routes};
+use weft::admin::{ApiRoute, AuditEntry, Caller, ChannelView, routes};
 use weft::config::{Account, Role, TokenHash};
-use weft_core::site::audit::Record;
+use weft_core::cluster::site::audit::Record;
 
 use crate::admin::{command, start_as, words};
 use crate::program::weft;
@@ -31,12 +31,12 @@ pub fn accounts() -> Vec<Account> {
 }
 
 /// The client knows HTTP by another release of the same library.
-fn method(route: &Served) -> reqwest::Method {
+fn method(route: &ApiRoute) -> reqwest::Method {
     route.method.as_str().parse().expect("a method")
 }
 
 /// With names of things that are there.
-fn path(route: &Served) -> String {
+fn path(route: &ApiRoute) -> String {
     let (name, verb, id) = match route.path.split('/').nth(2) {
         Some("nodes") => ("sh-1", "drain", ""),
         Some("instances") => ("sh.main", "", "7"),
@@ -130,7 +130,7 @@ async fn only_an_admin_passes_what_takes_rows_away_and_who_else_tried_is_on_reco
 }
 
 /// What to send to a route so that it changes something.
-fn change_by(route: &Served) -> &'static str {
+fn change_by(route: &ApiRoute) -> &'static str {
     match route.path {
         "/v1/channels/{name}/{verb}" => "{\"to\":\"bj.main\"}",
         "/v1/channels/{name}" => "{\"from\":\"sh.main\"}",

@@ -22,8 +22,8 @@ use weft::admin::{
 };
 use weft::config::{Account, Address};
 use weft_actors::status::{ChannelState, ChannelStatus, HeldStatus, NodeStatus, StatusReport};
-use weft_core::site::audit::Record;
-use weft_core::stop::StopCode;
+use weft_core::cluster::site::audit::Record;
+use weft_core::common::stop::StopCode;
 
 use crate::binlogs::FakeBinlogs;
 use crate::config::TWO_SITES;

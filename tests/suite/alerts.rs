@@ -4,7 +4,7 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use crate::reference::hold_page;
+use crate::reference::assert_page_is_current;
 
 const BEGINNING: &str = "\
 # Alerts
@@ -94,5 +94,5 @@ fn the_page_of_alerts_is_what_the_alerts_say() {
         write!(page, "\n## {name}\n\n*{severity}*: {summary}.\n\n{runbook}")
             .expect("a string takes everything");
     }
-    hold_page("docs/alerts.md", &page, "the_page_of_alerts");
+    assert_page_is_current("docs/alerts.md", &page, "the_page_of_alerts");
 }

@@ -7,7 +7,7 @@ use weft::admin::CommandError;
 use weft::admin::binlogs::{BinlogBytes, BinlogFile, Binlogs};
 use weft::config::Deployment;
 use weft_actors::status::archive::ArchiveStatus;
-use weft_core::time::Micros;
+use weft_core::common::time::Micros;
 
 use crate::admin::start_as;
 use crate::config::TWO_SITES;

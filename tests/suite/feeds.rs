@@ -12,9 +12,9 @@ use weft::admin::feeds::{FeedCommanded, FeedRequest, FeedTable, FeedVerb, Feeds}
 use weft::config::Deployment;
 use weft_actors::status::ChannelState;
 use weft_actors::status::feed::FeedStatus;
-use weft_core::feed::error::FeedError;
-use weft_core::feed::position::FeedStart;
-use weft_core::tables::TableFilter;
+use weft_core::common::tables::TableFilter;
+use weft_core::outputs::feed::error::FeedError;
+use weft_core::outputs::feed::position::FeedStart;
 
 use crate::admin::start_as;
 use crate::config::TWO_SITES;

@@ -1,6 +1,6 @@
 //! Checks that the manual is complete, and that every reference to it leads somewhere.
 
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use std::collections::BTreeSet;
 use std::fs;

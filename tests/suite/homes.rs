@@ -10,7 +10,7 @@ use serde_json::json;
 use weft::admin::CommandError;
 use weft::admin::homes::{HomeMap, Homes, KeyHome, MisroutedList, MoveOrder, MoveResult, SiteAtRisk};
 use weft::config::{ConfigProblem, Deployment, HomeOptions};
-use weft_core::home::SharedMap;
+use weft_core::cluster::home::SharedMap;
 
 use crate::access::{accounts, status_of};
 use crate::admin::{command, get, start_as, words};

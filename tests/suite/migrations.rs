@@ -8,7 +8,7 @@ use weft::admin::migrations::{
     Migration, MigrationProgress, MigrationState, MigrationTarget, MigrationTargetState, Migrations,
     NewApproval, Renewal,
 };
-use weft_core::site::audit::AuditEffect;
+use weft_core::cluster::site::audit::AuditEffect;
 
 use crate::admin::{command, start, words};
 

@@ -33,12 +33,12 @@ fn rows_of_a_server_are_read_in_one_place_which_does_not_panic() {
     for folder in ["mysql/src", "src/check", "src/verify", "demo/src", "src/node"] {
         sources(&root.join(folder), &mut found);
     }
-    found.retain(|file| !file.ends_with("mysql/src/ask.rs"));
+    found.retain(|file| !file.ends_with("mysql/src/checked_query.rs"));
     assert!(found.len() > 100, "{} files", found.len());
     for file in found {
         let text = std::fs::read_to_string(&file).expect("readable");
         for word in PANICKING {
-            assert!(!text.contains(word), "{} has {word}: ask by weft_mysql::ask", file.display());
+            assert!(!text.contains(word), "{} has {word}: ask by weft_mysql::checked_query", file.display());
         }
     }
 }

@@ -6,7 +6,9 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 use weft::admin::CommandError;
 use weft::admin::switchovers::{StartSwitchover, Switchovers, WritesView};
-use weft_core::switchover::record::{Switchover, SwitchoverId, SwitchoverPhase, UnprovenSource, WriteAccess};
+use weft_core::cluster::switchover::record::{
+    Switchover, SwitchoverId, SwitchoverPhase, UnprovenSource, WriteAccess,
+};
 
 use crate::access::accounts;
 use crate::admin::{command, start_as, words};

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use weft::config::{ConfigProblem, Deployment};
-use weft_core::filter::transform::mask::Mask;
-use weft_core::tables::TableName;
+use weft_core::common::tables::TableName;
+use weft_core::transport::filter::transform::mask::Mask;
 
 use crate::config::TWO_SITES;
 

@@ -4,7 +4,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 use weft::admin::CommandError;
 use weft::admin::waits::{WaitError, WaitOrder, WaitPoint, Waited, Waits};
-use weft_core::feed::position::FeedPosition;
+use weft_core::outputs::feed::position::FeedPosition;
 
 use crate::admin::{command, get, start, words};
 

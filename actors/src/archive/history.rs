@@ -5,18 +5,18 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use weft_core::archive::file::{ArchiveFile, ArchivePlace};
-use weft_core::archive::listing::{Listing, ReaderBound};
-use weft_core::binlog::events::Events;
-use weft_core::binlog::format::{Checksum, Checksums};
-use weft_core::flavour::Flavour;
-use weft_core::scn::LogPosition;
-use weft_core::serve::terms::{ClientGtids, DumpTerms, MariaDbState};
-use weft_core::stop::StopCode;
+use weft_core::capture::binlog::event_batch::Events;
+use weft_core::capture::binlog::format::{Checksum, Checksums};
+use weft_core::common::flavour::Flavour;
+use weft_core::common::scn::LogPosition;
+use weft_core::common::stop::StopCode;
+use weft_core::outputs::archive::file::{ArchiveFile, ArchivePosition};
+use weft_core::outputs::archive::listing::{Listing, ReaderBound};
+use weft_core::outputs::serve::options::{ClientGtids, DumpOptions, MariaDbState};
 
 use super::reader::{ArchiveReadError, ArchiveReader, ReadProgress};
 use crate::ports::archive::Archive;
-use crate::ports::{ArchivedStretch, EventStream, SourceError, StreamFrom};
+use crate::ports::{ArchivedChangeRange, EventStream, SourceError, StreamFrom};
 
 /// The archived events of one server, as that server would send them. The stream ends with `Unreachable`
 /// after the last one, and the caller must then ask the server for the rest.
@@ -29,7 +29,7 @@ struct ArchivedHistory {
 }
 
 /// Returns `None` if the archive has none, or only some, of that server's events after this position.
-pub fn open(archive: &Arc<dyn Archive>, from: &StreamFrom, server_id: u32) -> Option<ArchivedStretch> {
+pub fn open(archive: &Arc<dyn Archive>, from: &StreamFrom, server_id: u32) -> Option<ArchivedChangeRange> {
     let listing = archive.listing();
     let (terms, file, position) = find(&listing, from, server_id)?;
     let (mut end, mut gtids) = (None, &listing.gtids);
@@ -42,7 +42,7 @@ pub fn open(archive: &Arc<dyn Archive>, from: &StreamFrom, server_id: u32) -> Op
             false => (end, gtids) = (None, &later.before),
         }
     }
-    let terms = DumpTerms { as_at_server: true, annotations: false, ..terms };
+    let terms = DumpOptions { as_at_server: true, annotations: false, ..terms };
     let events = Box::new(ArchivedHistory {
         reader: ArchiveReader::at(archive.clone(), terms, ReaderBound::Primary, file, position),
         server_id,
@@ -50,7 +50,7 @@ pub fn open(archive: &Arc<dyn Archive>, from: &StreamFrom, server_id: u32) -> Op
         sent: Events::default(),
         canonical: Events::default(),
     });
-    Some(ArchivedStretch { events, end: end?, gtids: gtids.position().clone() })
+    Some(ArchivedChangeRange { events, end: end?, gtids: gtids.position().clone() })
 }
 
 impl ArchivedHistory {
@@ -93,14 +93,14 @@ impl ArchivedHistory {
     }
 }
 
-fn find(listing: &Listing, from: &StreamFrom, server_id: u32) -> Option<(DumpTerms, ArchiveFile, u64)> {
-    let all = |gtids| DumpTerms::all(String::new(), 0, gtids);
+fn find(listing: &Listing, from: &StreamFrom, server_id: u32) -> Option<(DumpOptions, ArchiveFile, u64)> {
+    let all = |gtids| DumpOptions::all(String::new(), 0, gtids);
     let (terms, file, position) = match from {
         StreamFrom::Position { file: name, position } => {
             let (file, _) = listing.history().find(|(file, end)| {
                 file.server.server_id == server_id && file.log_name == *name && position <= end
             })?;
-            let place = ArchivePlace { number: file.number, position: *position };
+            let place = ArchivePosition { number: file.number, position: *position };
             (Some(place) < listing.end()).then_some((all(ClientGtids::None), file, *position))?
         }
         StreamFrom::Gtid(gtids) if gtids.contains(listing.gtids.position()) => return None,

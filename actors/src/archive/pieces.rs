@@ -1,7 +1,7 @@
 //! Reads an archived binlog file in pieces that are small enough not to hold up other async tasks.
 
-use weft_core::binlog::begin::FIRST_EVENT;
-use weft_core::binlog::event::{EventHeader, HEADER_BYTES};
+use weft_core::capture::binlog::event::{EventHeader, HEADER_BYTES};
+use weft_core::capture::binlog::start_position::FIRST_EVENT;
 
 use crate::ports::StoreError;
 use crate::ports::archive::{Archive, ArchivedBytes};

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
-use weft_core::archive::cutter::EventCutter;
-use weft_core::archive::file::ArchiveFile;
-use weft_core::archive::listing::{Onward, ReaderBound};
-use weft_core::binlog::events::Events;
-use weft_core::cursor::Malformed;
-use weft_core::serve::dump::ServedDump;
-use weft_core::serve::find::NotFound;
-use weft_core::serve::terms::{DumpError, DumpTerms};
+use weft_core::capture::binlog::event_batch::Events;
+use weft_core::common::byte_cursor::Malformed;
+use weft_core::outputs::archive::file::ArchiveFile;
+use weft_core::outputs::archive::listing::{ReaderBound, ReaderStep};
+use weft_core::outputs::archive::splitter::EventSplitter;
+use weft_core::outputs::serve::dump::ServedDump;
+use weft_core::outputs::serve::find::NotFound;
+use weft_core::outputs::serve::options::{DumpError, DumpOptions};
 
 use super::pieces::FilePieces;
 use crate::ports::StoreError;
@@ -48,7 +48,7 @@ pub struct ArchiveReader {
     dump: ServedDump,
     /// The next file and position, unless reading continues in the open file.
     next: Option<(ArchiveFile, u64)>,
-    open: Option<(FilePieces, EventCutter)>,
+    open: Option<(FilePieces, EventSplitter)>,
     /// The readable length of the open file when the listing was last checked.
     readable: u64,
 }
@@ -60,7 +60,7 @@ impl ArchiveReader {
     /// The archive does not reach that position in time, or does not have it.
     pub async fn open(
         archive: Arc<dyn Archive>,
-        terms: DumpTerms,
+        terms: DumpOptions,
         bound: ReaderBound,
         patience: Duration,
     ) -> Result<ArchiveReader, ArchiveReadError> {
@@ -82,7 +82,7 @@ impl ArchiveReader {
     /// Opens a dump at a position that has already been found.
     pub fn at(
         archive: Arc<dyn Archive>,
-        terms: DumpTerms,
+        terms: DumpOptions,
         bound: ReaderBound,
         file: ArchiveFile,
         position: u64,
@@ -98,7 +98,8 @@ impl ArchiveReader {
 
     /// Whether the next read may give events.
     pub fn has_more(&self) -> bool {
-        self.archive.listing().onward(self.dump.place(), self.bound) != Onward::Wait || self.next.is_some()
+        self.archive.listing().next_step(self.dump.place(), self.bound) != ReaderStep::Wait
+            || self.next.is_some()
     }
 
     /// Waits until the archive changes. Cancel-safe.
@@ -124,33 +125,33 @@ impl ArchiveReader {
         if let Some((file, position)) = self.next.take() {
             let mut pieces = FilePieces::open(&*self.archive, file.number)?;
             let position = self.dump.enter(&file, position, pieces.format()?, out)?;
-            (self.open, self.readable) = (Some((pieces, EventCutter::at(position))), position);
+            (self.open, self.readable) = (Some((pieces, EventSplitter::at(position))), position);
         }
         if self.dump.is_done() {
             return Ok(ReadProgress::Done);
         }
         let (place, file) = (self.dump.place(), || self.dump.file().name());
         let listing = self.listing.look();
-        match listing.onward(place, self.bound) {
-            Onward::Read(end) => self.readable = end,
+        match listing.next_step(place, self.bound) {
+            ReaderStep::Read(end) => self.readable = end,
             // The file was deleted while it was being read, but the open handle still works.
-            Onward::Missing if place.position < self.readable => {}
-            Onward::Missing if self.dump.could_begin_in(&listing) => return Err(ArchiveReadError::Ahead),
-            Onward::Missing => return Err(DumpError::Missing { file: file() }.into()),
-            Onward::Astray => return Err(DumpError::Astray { file: file() }.into()),
-            Onward::Enter(next) => {
+            ReaderStep::Missing if place.position < self.readable => {}
+            ReaderStep::Missing if self.dump.could_begin_in(&listing) => return Err(ArchiveReadError::Ahead),
+            ReaderStep::Missing => return Err(DumpError::Missing { file: file() }.into()),
+            ReaderStep::Astray => return Err(DumpError::Astray { file: file() }.into()),
+            ReaderStep::Enter(next) => {
                 self.next = Some((next.clone(), next.start));
                 return Ok(ReadProgress::More);
             }
-            Onward::Wait => {
+            ReaderStep::Wait => {
                 self.dump.caught_up(out);
                 return Ok(ReadProgress::CaughtUp);
             }
         }
-        let (pieces, cutter) = self.open.as_mut().expect("a file was entered");
-        match pieces.read(cutter.fed(), self.readable)? {
+        let (pieces, splitter) = self.open.as_mut().expect("a file was entered");
+        match pieces.read(splitter.fed(), self.readable)? {
             [] => Err(DumpError::from(Malformed::Short { what: "a binlog event" }))?,
-            piece => cutter.feed(piece, |_, event| self.dump.event(event, out))?,
+            piece => splitter.feed(piece, |_, event| self.dump.event(event, out))?,
         }
         Ok(ReadProgress::More)
     }

@@ -1,10 +1,10 @@
 //! Searches that scan the transactions of an archived binlog file: for the GTIDs at a position, and for the
 //! position at which a server's history diverges from the archive.
 
-use weft_core::archive::file::{ArchiveFile, ArchivePlace};
-use weft_core::archive::scan::{FileScanner, ScannedTransaction, WholeEnd};
-use weft_core::binlog::primary::Candidate;
-use weft_core::gtid::{Gtid, GtidPosition, GtidState};
+use weft_core::capture::binlog::primary::Candidate;
+use weft_core::common::gtid::{Gtid, GtidPosition, GtidState};
+use weft_core::outputs::archive::file::{ArchiveFile, ArchivePosition};
+use weft_core::outputs::archive::scan::{CompleteEnd, FileScanner, ScannedTransaction};
 
 use super::pieces::FilePieces;
 use crate::ports::StoreError;
@@ -20,9 +20,9 @@ pub async fn scan(
     file: &ArchiveFile,
     end: u64,
     mut passes: impl FnMut(&ScannedTransaction) -> bool,
-) -> Result<WholeEnd, StoreError> {
+) -> Result<CompleteEnd, StoreError> {
     let (mut pieces, mut scanner) = (FilePieces::open(archive, file.number)?, FileScanner::new(file));
-    let damaged = |error: weft_core::binlog::format::EventError| StoreError {
+    let damaged = |error: weft_core::capture::binlog::format::EventError| StoreError {
         path: file.name(),
         cause: error.to_string(),
     };
@@ -47,10 +47,10 @@ pub async fn gtids_at(
 
 /// Returns the position up to which the server has the archive's history, and the GTIDs there. Returns `None`
 /// if the server lacks even the start.
-pub async fn parting(
+pub async fn divergence_point(
     archive: &dyn Archive,
     server: &Candidate,
-) -> Result<Option<(ArchivePlace, GtidState)>, StoreError> {
+) -> Result<Option<(ArchivePosition, GtidState)>, StoreError> {
     let holds = |gtids: &GtidState| gtids.position().is_empty() || server.holds(gtids.position());
     let last = {
         let listing = archive.listing();
@@ -66,5 +66,5 @@ pub async fn parting(
         server.holds(&alone)
     };
     let whole = scan(archive, &file, end, |transaction| transaction.gtid.as_ref().is_some_and(has)).await?;
-    Ok(Some((ArchivePlace { number: file.number, position: whole.position }, whole.gtids)))
+    Ok(Some((ArchivePosition { number: file.number, position: whole.position }, whole.gtids)))
 }

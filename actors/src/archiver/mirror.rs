@@ -7,11 +7,11 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
-use weft_core::archive::copy::ArchiveStep;
-use weft_core::archive::file::{ArchiveFile, ArchivePlace};
-use weft_core::archive::listing::Listing;
-use weft_core::site::Member;
-use weft_core::stop::{Reason, StopCode};
+use weft_core::cluster::site::Member;
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::outputs::archive::copy::ArchiveStep;
+use weft_core::outputs::archive::file::{ArchiveFile, ArchivePosition};
+use weft_core::outputs::archive::listing::Listing;
 
 use super::{ArchiveTask, Archiver};
 use crate::offload::in_place;
@@ -41,8 +41,8 @@ pub struct ArchiveRequest {
     /// The asking node's newest file, and how many bytes of it the node has.
     newest: Option<(ArchiveFile, u64)>,
     /// Where its complete transactions end. It is None if the node has none, or cannot write.
-    end: Option<ArchivePlace>,
-    parted: Option<ArchivePlace>,
+    end: Option<ArchivePosition>,
+    parted: Option<ArchivePosition>,
     /// The node mirrors this archive continuously, so the reply may wait for more.
     follows: bool,
 }
@@ -51,8 +51,8 @@ pub struct ArchiveRequest {
 struct PartHead {
     /// The replying node serves the instance, so its history is the site's history.
     serves: bool,
-    end: Option<ArchivePlace>,
-    parted: Option<ArchivePlace>,
+    end: Option<ArchivePosition>,
+    parted: Option<ArchivePosition>,
     order: PartOrder,
 }
 

@@ -19,17 +19,17 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::sleep;
-use weft_core::archive::copy::ArchiveCopies;
-use weft_core::binlog::resume::CapturedServer;
-use weft_core::site::Member;
-use weft_core::stop::{Reason, StopCode};
+use weft_core::capture::binlog::resume::CapturedServer;
+use weft_core::cluster::site::Member;
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::outputs::archive::copy::ArchiveCopies;
 
-use crate::board::Board;
-use crate::caught::Panicked;
 use crate::job::{self, Job};
 use crate::offload::{in_place, offload};
+use crate::panics::Panicked;
 use crate::ports::Clock;
 use crate::ports::archive::{ArchiveSource, WritableArchive};
+use crate::shared_cell::SharedCell;
 use mirror::{ArchivePart, ArchivePeers, ArchiveRequest};
 use writer::ArchiveWriter;
 
@@ -60,7 +60,7 @@ pub struct ArchiveDuty {
     pub captured: Option<CapturedServer>,
     pub capture_runs: bool,
     /// Why capture is waiting for an operator.
-    pub standstill: Option<Reason>,
+    pub stop_reason: Option<Reason>,
     /// If a channel reads the instance, a gap is ended by resynchronizing that channel.
     pub is_read_by_channel: bool,
     /// The other live nodes of the site. The one that serves the instance comes first.
@@ -79,10 +79,10 @@ pub struct Archiver {
     args: ArchiverArgs,
     /// The node keeps it up to date.
     pub duty: watch::Sender<ArchiveDuty>,
-    pub stored_bytes: Board<u64>,
+    pub stored_bytes: SharedCell<u64>,
     /// How far the other nodes have mirrored this archive.
-    copies: Board<ArchiveCopies>,
-    problems: Board<BTreeMap<ArchiveTask, Reason>>,
+    copies: SharedCell<ArchiveCopies>,
+    problems: SharedCell<BTreeMap<ArchiveTask, Reason>>,
 }
 
 impl Archiver {
@@ -90,9 +90,9 @@ impl Archiver {
         Archiver {
             args,
             duty: watch::Sender::default(),
-            stored_bytes: Board::default(),
-            copies: Board::default(),
-            problems: Board::default(),
+            stored_bytes: SharedCell::default(),
+            copies: SharedCell::default(),
+            problems: SharedCell::default(),
         }
     }
 

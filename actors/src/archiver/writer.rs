@@ -4,22 +4,22 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use tokio::time::sleep;
-use weft_core::archive::file::{ArchiveFile, ArchivePlace};
-use weft_core::archive::intake::{ArchiveIntake, FileHead, FirstSent, IntakeError};
-use weft_core::archive::seam::{Joint, Onset, OutOfOrder};
-use weft_core::binlog::begin::FIRST_EVENT;
-use weft_core::binlog::primary::Promotion;
-use weft_core::binlog::resume::CapturedServer;
-use weft_core::gtid::GtidState;
-use weft_core::stop::{Reason, StopCode};
+use weft_core::capture::binlog::primary::Promotion;
+use weft_core::capture::binlog::resume::CapturedServer;
+use weft_core::capture::binlog::start_position::FIRST_EVENT;
+use weft_core::common::gtid::GtidState;
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::outputs::archive::continuation::{FileContinuation, OutOfOrder, ResumePlan};
+use weft_core::outputs::archive::file::{ArchiveFile, ArchivePosition};
+use weft_core::outputs::archive::intake::{ArchiveIntake, FileHead, FirstTransactionFinder, IntakeError};
 
 use super::{ArchiveDuty, ArchiveTask, Archiver};
-use crate::archive::search::{parting, scan};
-use crate::board::Board;
+use crate::archive::search::{divergence_point, scan};
 use crate::job::{self, Job};
 use crate::offload::in_place;
 use crate::ports::archive::{ArchiveSource, ServerBinlog};
 use crate::ports::{SourceError, StoreError, StreamFrom};
+use crate::shared_cell::SharedCell;
 
 const AGAIN_AFTER: Duration = Duration::from_millis(250);
 /// A problem that needs an operator is checked less often, because the check may read a whole file.
@@ -61,12 +61,12 @@ pub(super) struct ArchiveWriter<'a> {
     archiver: &'a Archiver,
     source: &'a dyn ArchiveSource,
     /// The id of the server that was last found promoted.
-    promoted: Board<Option<u32>>,
+    promoted: SharedCell<Option<u32>>,
 }
 
 impl<'a> ArchiveWriter<'a> {
     pub fn new(archiver: &'a Archiver) -> ArchiveWriter<'a> {
-        ArchiveWriter { archiver, source: &*archiver.args.source, promoted: Board::default() }
+        ArchiveWriter { archiver, source: &*archiver.args.source, promoted: SharedCell::default() }
     }
 
     /// Restarts whenever the state of capture changes. It never returns.
@@ -90,18 +90,18 @@ impl<'a> ArchiveWriter<'a> {
         let archive = self.archiver.archive();
         self.hold_back_what_is_lost(duty).await?;
         let binlog = self.source.look(captured.server_id).await?;
-        let onset = archive.listing().onset(&binlog.facts, &binlog.files);
-        let ends = match onset {
-            Onset::Resume(file, end) => match self.resume(&binlog, &file, end).await {
+        let resume_plan = archive.listing().resume_plan(&binlog.facts, &binlog.files);
+        let ends = match resume_plan {
+            ResumePlan::Resume(file, end) => match self.resume(&binlog, &file, end).await {
                 Err(ArchivingError::Source(SourceError::Purged(_))) => {
-                    parting(archive, &binlog.server).await?
+                    divergence_point(archive, &binlog.server).await?
                 }
                 Err(ArchivingError::Intake(IntakeError::Replaced(_))) => None,
                 ended => return ended,
             },
-            Onset::Shorter(file, size) => self.where_it_is_cut(&binlog, &file, size).await?,
-            Onset::ByGtids => parting(archive, &binlog.server).await?,
-            Onset::Anew => None,
+            ResumePlan::Shorter(file, size) => self.where_it_is_cut(&binlog, &file, size).await?,
+            ResumePlan::ByGtids => divergence_point(archive, &binlog.server).await?,
+            ResumePlan::Restart => None,
         };
         let (end, had_all) = (archive.listing().end(), archive.listing().gtids.clone());
         if ends.as_ref().is_none_or(|(_, had)| *had != had_all) && end.is_some() {
@@ -116,7 +116,7 @@ impl<'a> ArchiveWriter<'a> {
             );
         }
         match ends {
-            Some((ends, had)) => match self.over_seam(&binlog, captured, ends, had).await {
+            Some((ends, had)) => match self.continue_at_new_server(&binlog, captured, ends, had).await {
                 Err(ArchivingError::Source(SourceError::Purged(_))) => {
                     self.after_gap(&binlog, captured).await
                 }
@@ -141,7 +141,7 @@ impl<'a> ArchiveWriter<'a> {
             Promotion::None | Promotion::Unknown => return Ok(()),
         };
         self.promoted.set(Some(promoted.server_id));
-        let ends = parting(archive, &promoted).await?;
+        let ends = divergence_point(archive, &promoted).await?;
         if ends.as_ref().is_some_and(|(_, had)| *had == archive.listing().gtids) {
             archive.part(None);
             return Ok(());
@@ -168,7 +168,7 @@ impl<'a> ArchiveWriter<'a> {
         binlog: &ServerBinlog,
         file: &ArchiveFile,
         size: u64,
-    ) -> Result<Option<(ArchivePlace, GtidState)>, ArchivingError> {
+    ) -> Result<Option<(ArchivePosition, GtidState)>, ArchivingError> {
         let from = StreamFrom::Position { file: file.log_name.clone(), position: FIRST_EVENT };
         let (mut dump, mut intake) = (binlog.dumps.open(from).await?, ArchiveIntake::behind(file, u64::MAX));
         while !intake.knows_format() {
@@ -188,19 +188,19 @@ impl<'a> ArchiveWriter<'a> {
             return Ok(all.end().map(|end| (end, all.gtids.clone())));
         }
         Ok((whole.position >= file.start)
-            .then_some((ArchivePlace { number: file.number, position: whole.position }, whole.gtids)))
+            .then_some((ArchivePosition { number: file.number, position: whole.position }, whole.gtids)))
     }
 
     /// Continues at another server. A dump by GTID finds its first new transaction, and that file is archived in full.
-    async fn over_seam(
+    async fn continue_at_new_server(
         &self,
         binlog: &ServerBinlog,
         captured: &CapturedServer,
-        ends: ArchivePlace,
+        ends: ArchivePosition,
         had: GtidState,
     ) -> Result<Infallible, ArchivingError> {
         let mut dump = binlog.dumps.open(StreamFrom::Gtid(had.position().clone())).await?;
-        let (mut first, mut found) = (FirstSent::default(), None);
+        let (mut first, mut found) = (FirstTransactionFinder::default(), None);
         self.archiver.report(ArchiveTask::Filling, None);
         let (file, start) = loop {
             for event in dump.next().await?.iter() {
@@ -213,8 +213,8 @@ impl<'a> ArchiveWriter<'a> {
             }
         };
         drop(dump);
-        let seam = Joint::Seam { epoch: captured.epoch, ends, had, start };
-        self.take(binlog, (file, FIRST_EVENT), ArchiveIntake::default(), Some(seam)).await
+        let switch_joint = FileContinuation::ServerChange { epoch: captured.epoch, ends, had, start };
+        self.take(binlog, (file, FIRST_EVENT), ArchiveIntake::default(), Some(switch_joint)).await
     }
 
     /// Restarts with the oldest of the server's files that fits into the archive.
@@ -236,7 +236,7 @@ impl<'a> ArchiveWriter<'a> {
                 "the binlog archive has a gap, and restarts with this file"
             );
         }
-        let gap = Joint::Gap { epoch, purged: binlog.purged.clone() };
+        let gap = FileContinuation::Gap { epoch, purged: binlog.purged.clone() };
         self.take(binlog, (first, FIRST_EVENT), ArchiveIntake::default(), Some(gap)).await
     }
 
@@ -246,7 +246,7 @@ impl<'a> ArchiveWriter<'a> {
         binlog: &ServerBinlog,
         (file, position): (String, u64),
         mut intake: ArchiveIntake,
-        mut first: Option<Joint>,
+        mut first: Option<FileContinuation>,
     ) -> Result<Infallible, ArchivingError> {
         let mut dump = binlog.dumps.open(StreamFrom::Position { file, position }).await?;
         let (archive, mut more) = (self.archiver.archive(), Vec::new());
@@ -270,7 +270,7 @@ impl<'a> ArchiveWriter<'a> {
         &self,
         binlog: &ServerBinlog,
         head: FileHead,
-        joint: Option<Joint>,
+        continuation: Option<FileContinuation>,
     ) -> Result<(), ArchivingError> {
         let archive = self.archiver.archive();
         // A server starts a new file when its binlog settings change, so the settings are read again.
@@ -279,9 +279,9 @@ impl<'a> ArchiveWriter<'a> {
             false => self.source.look(binlog.facts.server_id).await.ok(),
         };
         let facts = now.map_or_else(|| binlog.facts.clone(), |now| now.facts);
-        let joint =
-            joint.unwrap_or(Joint::Next { length: archive.written().map_or(0, |(_, length)| length) });
-        let file = archive.listing().join(&head, facts, joint)?;
+        let continuation = continuation
+            .unwrap_or(FileContinuation::Next { length: archive.written().map_or(0, |(_, length)| length) });
+        let file = archive.listing().join(&head, facts, continuation)?;
         in_place(|| archive.begin(file, &head.bytes))?;
         // From now on, the files themselves record what is not part of the history.
         archive.part(None);
@@ -290,7 +290,7 @@ impl<'a> ArchiveWriter<'a> {
 }
 
 fn has_same_capture(old: &ArchiveDuty, new: &ArchiveDuty) -> bool {
-    old.captured == new.captured && old.capture_runs == new.capture_runs && old.standstill == new.standstill
+    old.captured == new.captured && old.capture_runs == new.capture_runs && old.stop_reason == new.stop_reason
 }
 
 fn stalled(duty: &ArchiveDuty, server: &str) -> ArchivingError {
@@ -300,5 +300,5 @@ fn stalled(duty: &ArchiveDuty, server: &str) -> ArchivingError {
              capture does"
         ))
     };
-    ArchivingError::Stalled(duty.standstill.clone().unwrap_or_else(lacks))
+    ArchivingError::Stalled(duty.stop_reason.clone().unwrap_or_else(lacks))
 }

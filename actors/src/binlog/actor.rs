@@ -10,22 +10,22 @@ use futures::FutureExt;
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use tokio::sync::Mutex;
 use tokio::task::{JoinError, JoinSet};
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::args::ReplicatorArgs;
 use super::capture;
 use super::checkpoint::Checkpoints;
 use super::error::CaptureError;
 use super::metrics::SourceGauges;
-use super::{heartbeat, resume, stamps};
+use super::{heartbeat, resume, stamp_cleanup};
 use crate::metrics;
-use crate::pace::Backoff;
 use crate::task;
+use crate::timing::Backoff;
 
 /// The pause before capture is tried again.
 const RETRY: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(3));
 /// When the node shuts down, it stops waiting for a capture that has read nothing for this long.
-const READS_NO_MORE: Duration = Duration::from_secs(2);
+const LAST_READ_IDLE_MAX: Duration = Duration::from_secs(2);
 
 /// Messages to a replicator.
 pub enum ReplicatorMessage {
@@ -35,7 +35,7 @@ pub enum ReplicatorMessage {
     Tick,
     /// The capture task of this incarnation has ended with an error. The flag says whether it captured
     /// anything.
-    Ended { incarnation: u64, error: CaptureError, got_on: bool },
+    Ended { incarnation: u64, error: CaptureError, made_progress: bool },
     /// The capture task has panicked. The actor ends, and its successor resumes from what is on disk.
     Broken,
     /// The node is shutting down and no other node can take over. The replicator stops writing heartbeats,
@@ -59,7 +59,7 @@ pub struct ReplicatorState {
     failures: u32,
     /// The last capture ended with an error that needs an operator. That capture may have belonged to an
     /// earlier actor.
-    stands: bool,
+    was_stopped: bool,
 }
 
 impl Actor for Replicator {
@@ -75,11 +75,11 @@ impl Actor for Replicator {
         myself.cast(ReplicatorMessage::Begin)?;
         myself.send_interval(Duration::from_secs(1), || ReplicatorMessage::Tick);
         // An orderly stop clears `captures`, so the flag is still set only if the previous actor crashed.
-        let died = args.board.get();
-        let stands = died.captures && died.standstill.is_some();
+        let died = args.status_cell.get();
+        let was_stopped = died.captures && died.stop_reason.is_some();
         // An earlier request to resynchronize concerned a gap that another node may have passed since.
-        args.board.update(|status| {
-            (status.captures, status.is_superseded, status.begins_anew) = (true, false, false)
+        args.status_cell.update(|status| {
+            (status.captures, status.is_superseded, status.is_resync_requested) = (true, false, false)
         });
         let gauges = SourceGauges::new(&args.instance);
         Ok(ReplicatorState {
@@ -90,7 +90,7 @@ impl Actor for Replicator {
             turn: Arc::default(),
             gauges,
             failures: 0,
-            stands,
+            was_stopped,
         })
     }
 
@@ -104,10 +104,12 @@ impl Actor for Replicator {
             ReplicatorMessage::Begin => state.begin(&myself),
             ReplicatorMessage::Tick => {
                 state.gauges.show(&state.args);
-                state.miss_helpers()?;
+                state.check_helpers()?;
             }
-            ReplicatorMessage::Ended { incarnation, error, got_on } if incarnation == state.incarnation => {
-                state.ended(&myself, &error, got_on);
+            ReplicatorMessage::Ended { incarnation, error, made_progress }
+                if incarnation == state.incarnation =>
+            {
+                state.ended(&myself, &error, made_progress);
             }
             ReplicatorMessage::Ended { .. } => {}
             ReplicatorMessage::Broken => return Err(state.broke().into()),
@@ -124,7 +126,7 @@ impl Actor for Replicator {
         // Another actor may use the buffer and the ledger once this one has stopped, so none of its tasks may
         // keep running. The status is updated first, so that a caller need not wait for the checkpoint.
         state.capture.shutdown().await;
-        state.args.board.update(|status| (status.captures, status.running) = (false, false));
+        state.args.status_cell.update(|status| (status.captures, status.running) = (false, false));
         state.helpers.shutdown().await;
         state.args.ledger.idle().await;
         Checkpoints::of(&state.args).write_or_log().await;
@@ -136,20 +138,20 @@ impl ReplicatorState {
     fn begin(&mut self, myself: &ActorRef<ReplicatorMessage>) {
         self.incarnation += 1;
         let (args, myself, incarnation) = (self.args.clone(), myself.clone(), self.incarnation);
-        let (newest_before, stands) = (args.buffer.newest(), self.stands);
+        let (newest_before, was_stopped) = (args.buffer.newest(), self.was_stopped);
         self.capture = JoinSet::new();
         task::spawn_in(&mut self.capture, async move {
-            let ended = AssertUnwindSafe(life(&args, stands)).catch_unwind().await;
-            let got_on = args.buffer.newest() != newest_before;
+            let ended = AssertUnwindSafe(capture_once(&args, was_stopped)).catch_unwind().await;
+            let made_progress = args.buffer.newest() != newest_before;
             let _ = myself.cast(match ended {
-                Ok(error) => ReplicatorMessage::Ended { incarnation, error, got_on },
+                Ok(error) => ReplicatorMessage::Ended { incarnation, error, made_progress },
                 Err(_) => ReplicatorMessage::Broken,
             });
         });
         if self.helpers.is_empty() {
             let args = self.args.clone();
             task::spawn_in(&mut self.helpers, Checkpoints::of(&args).keep_writing(args.checkpoint_interval));
-            task::spawn_in(&mut self.helpers, stamps::keep_forgetting(args.clone()));
+            task::spawn_in(&mut self.helpers, stamp_cleanup::delete_old_stamps(args.clone()));
             if args.leaves_room {
                 let (args, turn) = (args.clone(), self.turn.clone());
                 task::spawn_in(
@@ -170,29 +172,29 @@ impl ReplicatorState {
         let (args, turn) = (self.args.clone(), self.turn.clone());
         task::spawn_in(&mut self.helpers, async move {
             let _kept_for_good = turn.lock().await;
-            if args.board.get().running
+            if args.status_cell.get().running
                 && let Ok(files) = args.source.reader.files().await
                 && let Some(end) = files.ends.last()
             {
-                args.ledger.passed_while_it_reads(files.server_id, *end, READS_NO_MORE).await;
+                args.ledger.passed_while_it_reads(files.server_id, *end, LAST_READ_IDLE_MAX).await;
             }
             let _ = reply.send(());
             std::future::pending().await
         });
     }
 
-    fn ended(&mut self, myself: &ActorRef<ReplicatorMessage>, error: &CaptureError, got_on: bool) {
-        self.failures = if got_on { 0 } else { self.failures.saturating_add(1) };
+    fn ended(&mut self, myself: &ActorRef<ReplicatorMessage>, error: &CaptureError, made_progress: bool) {
+        self.failures = if made_progress { 0 } else { self.failures.saturating_add(1) };
         let reason = error.reason();
         let (instance, code) = (&self.args.instance, reason.code.as_str());
         tracing::warn!(instance, code, %error, "capture was interrupted and will be retried");
-        self.stands = error.needs_a_person();
+        self.was_stopped = error.needs_operator();
         metrics::BINLOG_RECONNECTS.counter(&[("database", &self.args.instance)]).increment(1);
-        let standstill = self.stands.then(|| reason.clone());
-        self.args.ledger.stand_still(standstill.clone());
-        self.args.board.update(|status| {
+        let stop_reason = self.was_stopped.then(|| reason.clone());
+        self.args.ledger.set_stop_reason(stop_reason.clone());
+        self.args.status_cell.update(|status| {
             status.running = false;
-            (status.reason, status.standstill) = (Some(reason), standstill);
+            (status.reason, status.stop_reason) = (Some(reason), stop_reason);
             (status.fails_here, status.lacks_history) = (error.is_of_this_node(), error.lacks_history());
         });
         myself.send_after(RETRY.after(self.failures), || ReplicatorMessage::Begin);
@@ -203,7 +205,7 @@ impl ReplicatorState {
     ///
     /// # Errors
     /// One of them panicked.
-    fn miss_helpers(&mut self) -> Result<(), JoinError> {
+    fn check_helpers(&mut self) -> Result<(), JoinError> {
         self.helpers.try_join_next().map_or(Ok(()), |ended| ended)
     }
 
@@ -212,22 +214,22 @@ impl ReplicatorState {
     fn broke(&self) -> &'static str {
         const WHY: &str = "capture crashed on this node. Restart the node if it does not resume, and \
                            please report this bug";
-        self.args.board.update(|status| {
+        self.args.status_cell.update(|status| {
             (status.running, status.fails_here) = (false, true);
             let reason = Some(StopCode::InternalError.because(WHY));
-            (status.reason, status.standstill) = (reason.clone(), reason);
+            (status.reason, status.stop_reason) = (reason.clone(), reason);
         });
         WHY
     }
 }
 
 /// Runs one incarnation of capture, from finding its resume position to the error that ends it.
-async fn life(args: &Arc<ReplicatorArgs>, stands: bool) -> CaptureError {
-    let Err(error) = async { capture::run(args, resume::find_place(args).await?, stands).await }.await;
+async fn capture_once(args: &Arc<ReplicatorArgs>, was_stopped: bool) -> CaptureError {
+    let Err(error) = async { capture::run(args, resume::find_place(args).await?, was_stopped).await }.await;
     // Only the checkpoint records the GTIDs of transactions that produced no frame. A server that lacks them
     // must be refused even after this process is killed, because the archive has them and resumes when
     // capture does.
-    if !stands && error.needs_a_person() && !error.is_of_this_node() {
+    if !was_stopped && error.needs_operator() && !error.is_of_this_node() {
         Checkpoints::of(args).write_or_log().await;
     }
     error
@@ -244,9 +246,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_node_that_captures_again_has_forgotten_that_it_was_to_begin_anew() {
         let node = SiteNode::start("a", Arc::new(ModelBuffer::default()), ModelStore::default());
-        node.args.board.update(|status| status.begins_anew = true);
+        node.args.status_cell.update(|status| status.is_resync_requested = true);
         Actor::spawn(None, Replicator, node.args.clone()).await.expect("it starts");
-        assert!(!node.args.board.get().begins_anew);
+        assert!(!node.args.status_cell.get().is_resync_requested);
     }
 
     /// Otherwise capture would appear to be running, and no other node would take over.
@@ -259,7 +261,7 @@ mod tests {
             .await
             .expect("it ends")
             .expect("no panic of its own");
-        let status = node.args.board.get();
-        assert!(status.fails_here && !status.running && status.standstill.is_some(), "{status:?}");
+        let status = node.args.status_cell.get();
+        assert!(status.fails_here && !status.running && status.stop_reason.is_some(), "{status:?}");
     }
 }

@@ -6,30 +6,30 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use weft_core::binlog::begin::StartAt;
-use weft_core::binlog::readers::ReaderPlaces;
-use weft_core::buffer::frame;
-use weft_core::feed::captured::CapturedFeeds;
-use weft_core::gtid::GtidPosition;
-use weft_core::instance::InstanceId;
-use weft_core::ledger::checkpoint::Checkpoint;
-use weft_core::scn::Scn;
-use weft_core::stop::Reason;
-use weft_core::tables::TableFilter;
-use weft_core::time::Micros;
-use weft_core::transaction::Transaction;
+use weft_core::capture::binlog::reader_positions::ReaderPositions;
+use weft_core::capture::binlog::start_position::StartAt;
+use weft_core::capture::buffer::frame;
+use weft_core::capture::ledger::checkpoint::Checkpoint;
+use weft_core::common::gtid::GtidPosition;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::Reason;
+use weft_core::common::tables::TableFilter;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::Transaction;
+use weft_core::outputs::feed::captured::CapturedFeeds;
 
 use super::error::CaptureError;
 use super::ledger::SharedLedger;
 use super::status::SourceHealth;
-use crate::board::Board;
 use crate::ports::{CaptureStore, Clock, EventBuffer, Source, StoreError};
+use crate::shared_cell::SharedCell;
 use crate::trace::source::SourceTrace;
 use crate::upgrade::UpgradeGate;
 
 /// The position that capture has reached.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Reached {
+pub struct CapturePosition {
     /// Everything up to this SCN is in the event buffer.
     pub scn: Scn,
     /// The GTIDs of the buffer's transactions up to `scn`, and of later ones that produced no frame. It never
@@ -37,7 +37,7 @@ pub struct Reached {
     pub gtids: GtidPosition,
 }
 
-impl Reached {
+impl CapturePosition {
     /// Advances the position past the buffer's next transaction. A part of a large transaction counts only if
     /// it is the last one.
     pub fn pass(&mut self, transaction: &Transaction) {
@@ -71,7 +71,7 @@ impl Reached {
 
 /// A channel that reads from the instance.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Outgoing {
+pub struct OutgoingChannel {
     pub channel: String,
     /// The configured start position. `None` means now.
     pub start: Option<StartAt>,
@@ -94,10 +94,10 @@ pub struct ReplicatorArgs {
     /// The tables whose conflicting rows are merged at this instance.
     pub merges: Vec<TableFilter>,
     /// The channels that read from this instance. Their start positions are stored before capture begins.
-    pub outgoing: Vec<Outgoing>,
+    pub outgoing: Vec<OutgoingChannel>,
     /// The interval between heartbeats. `None` turns them off.
     pub heartbeat: Option<Duration>,
-    /// Three or more instances replicate both ways, so its stamps must [leave room](weft_core::ledger::answers::room_mark).
+    /// Three or more instances replicate both ways, so its stamps must [leave room](weft_core::capture::ledger::compensations::room_mark).
     pub leaves_room: bool,
     /// Decides in which formats data is sent to followers.
     pub upgrade: UpgradeGate,
@@ -110,12 +110,12 @@ pub struct ReplicatorArgs {
     pub spill_bytes: usize,
     /// The SCN of the newest frame. Readers watch it to learn about new frames.
     pub newest: watch::Sender<Scn>,
-    pub reached: Board<Reached>,
+    pub reached: SharedCell<CapturePosition>,
     /// The stored start of each outgoing channel, or the reason why the channel cannot start there.
-    pub starts: Board<HashMap<String, Result<Scn, Reason>>>,
+    pub starts: SharedCell<HashMap<String, Result<Scn, Reason>>>,
     /// The positions at which other nodes have started to pull.
-    pub readers: watch::Sender<ReaderPlaces>,
-    pub board: Board<SourceHealth>,
+    pub readers: watch::Sender<ReaderPositions>,
+    pub status_cell: SharedCell<SourceHealth>,
     pub trace: SourceTrace,
 }
 
@@ -125,7 +125,7 @@ impl ReplicatorArgs {
         let heartbeat = self.ledger.read().heartbeat().unwrap_or_else(|| self.clock.now());
         // No heartbeat follows the changes that were written while no node was running.
         let recorded = self.ledger.newest_time().min(self.clock.now());
-        heartbeat.max(recorded).max(self.board.get().raised_stamp)
+        heartbeat.max(recorded).max(self.status_cell.get().raised_stamp)
     }
 
     /// Records on disk that the server of this epoch has lost transactions that were captured from it.

@@ -9,17 +9,17 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use tokio::time::Instant;
-use weft_core::buffer::restore::is_ahead_of_buffer;
-use weft_core::ledger::checkpoint::{CheckpointError, Loader};
-use weft_core::ledger::{Ledger, LedgerView};
-use weft_core::scn::Scn;
-use weft_core::time::Micros;
+use weft_core::capture::buffer::restore::is_ahead_of_buffer;
+use weft_core::capture::ledger::checkpoint::{CheckpointError, Loader};
+use weft_core::capture::ledger::{Ledger, LedgerView};
+use weft_core::common::scn::Scn;
+use weft_core::common::time::Micros;
 
-use super::args::{Reached, ReplicatorArgs};
+use super::args::{CapturePosition, ReplicatorArgs};
 use super::ledger::SharedLedger;
-use crate::board::Board;
 use crate::offload::offload;
 use crate::ports::{CaptureStore, EventBuffer, StoreError};
+use crate::shared_cell::SharedCell;
 
 /// How often the task checks whether a checkpoint is due, and whether the transaction that is being recorded
 /// has ended.
@@ -32,7 +32,7 @@ pub struct Checkpoints {
     pub buffer: Arc<dyn EventBuffer>,
     pub store: Arc<dyn CaptureStore>,
     /// The replicator or the follower keeps this position up to date.
-    pub reached: Board<Reached>,
+    pub reached: SharedCell<CapturePosition>,
 }
 
 impl Checkpoints {
@@ -136,10 +136,10 @@ pub enum LoadError {
     Short,
     /// The checkpoint includes all frames up to `image`, but the event buffer ends earlier.
     #[error("the event buffer has lost transactions that the ledger checkpoint includes")]
-    Ahead { image: Scn, horizon: Micros, reached: Reached },
+    Ahead { image: Scn, horizon: Micros, reached: CapturePosition },
 }
 
-pub type Loaded = Result<Option<(Ledger, Reached)>, LoadError>;
+pub type Loaded = Result<Option<(Ledger, CapturePosition)>, LoadError>;
 
 /// Loads the newest checkpoint, for an event buffer that ends at `newest`. Returns `None` if there is no
 /// checkpoint.
@@ -163,7 +163,7 @@ pub fn load(store: &dyn CaptureStore, newest: Option<Scn>) -> Loaded {
 }
 
 /// Parses the capture position in the first chunk of a checkpoint.
-pub fn read_reached(text: &[u8]) -> Option<Reached> {
+pub fn read_reached(text: &[u8]) -> Option<CapturePosition> {
     let (scn, gtids) = std::str::from_utf8(text).ok()?.split_once(' ')?;
-    Some(Reached { scn: scn.parse().ok()?, gtids: gtids.parse().ok()? })
+    Some(CapturePosition { scn: scn.parse().ok()?, gtids: gtids.parse().ok()? })
 }

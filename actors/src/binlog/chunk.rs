@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use weft_core::binlog::resume::CapturedServer;
-use weft_core::catalog::CatalogItem;
-use weft_core::copy::chunk::{Chunk, ChunkRows};
-use weft_core::ddl::lineage::provenance::Provenance;
-use weft_core::scn::{LogPosition, Scn};
+use weft_core::apply::copy::chunk::{Chunk, ChunkRows};
+use weft_core::capture::binlog::resume::CapturedServer;
+use weft_core::capture::ddl::lineage::provenance::Provenance;
+use weft_core::common::catalog::CatalogItem;
+use weft_core::common::scn::{LogPosition, Scn};
 
 use super::args::ReplicatorArgs;
 

@@ -3,9 +3,9 @@
 
 use std::fmt::Display;
 
-use weft_core::buffer::frame::FrameError;
-use weft_core::capture::EngineError;
-use weft_core::stop::{Reason, StopCode};
+use weft_core::capture::buffer::frame::FrameError;
+use weft_core::capture::pipeline::EngineError;
+use weft_core::common::stop::{Reason, StopCode};
 
 use crate::ports::{BufferError, SourceError, StoreError};
 
@@ -66,7 +66,7 @@ impl CaptureError {
     }
 
     /// Whether the error needs an operator. The channels that read from the instance then stop too.
-    pub fn needs_a_person(&self) -> bool {
+    pub fn needs_operator(&self) -> bool {
         match self {
             CaptureError::Source(SourceError::Unreachable(_))
             | CaptureError::Moved(_)

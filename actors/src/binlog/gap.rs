@@ -5,32 +5,34 @@
 
 use std::sync::Arc;
 
-use weft_core::binlog::begin::StartAt;
-use weft_core::binlog::resume::split_log_name;
-use weft_core::scn::{LogPosition, Scn};
+use weft_core::capture::binlog::resume::split_log_name;
+use weft_core::capture::binlog::start_position::StartAt;
+use weft_core::common::scn::{LogPosition, Scn};
 
-use super::args::{Reached, ReplicatorArgs};
+use super::args::{CapturePosition, ReplicatorArgs};
 use super::error::CaptureError;
-use super::replace::hold_ledger_alone;
+use super::replace_history::replace_with_ledger;
 use crate::ports::EpochStart;
 
 /// Makes a capture that is stopped at a gap restart on its next attempt. Any other capture is unaffected.
 pub fn give_up(args: &ReplicatorArgs) {
-    args.board.update(|status| status.begins_anew |= status.is_at_gap());
+    args.status_cell.update(|status| status.is_resync_requested |= status.is_at_gap());
 }
 
 /// Returns the SCN at which readers resume after a gap, or `None` if capture is not running yet. A capture
 /// that is stopped at a gap is told to restart.
-pub fn tip_behind(args: &ReplicatorArgs) -> Option<Scn> {
+pub fn tip_after_gap(args: &ReplicatorArgs) -> Option<Scn> {
     give_up(args);
-    args.board.get().running.then(|| args.tip())
+    args.status_cell.get().running.then(|| args.tip())
 }
 
 /// Starts the new epoch if that was requested, and returns its first position. The ledger is kept, because it
 /// decides conflicts with the changes from other sites that waited meanwhile. It records that it lacks some
 /// local changes.
-pub(super) async fn begin_anew_if_told(args: &Arc<ReplicatorArgs>) -> Result<Option<Reached>, CaptureError> {
-    if !args.board.get().begins_anew {
+pub(super) async fn resync_if_requested(
+    args: &Arc<ReplicatorArgs>,
+) -> Result<Option<CapturePosition>, CaptureError> {
+    if !args.status_cell.get().is_resync_requested {
         return Ok(None);
     }
     let now = args.source.reader.identify(None).await?;
@@ -56,18 +58,20 @@ pub(super) async fn begin_anew_if_told(args: &Arc<ReplicatorArgs>) -> Result<Opt
         epoch = start.epoch,
         "capture is restarting from the current binlog position, as an operator requested"
     );
-    let begun =
-        Reached { scn: Scn::of_transaction(start.epoch, log_index, now.position), gtids: start.gtid.clone() };
+    let begun = CapturePosition {
+        scn: Scn::of_transaction(start.epoch, log_index, now.position),
+        gtids: start.gtid.clone(),
+    };
     args.source.writer.begin_epoch(start).await?;
     let this = args.clone();
-    let begun = args.ledger.blocking(move || keep_the_ledger_alone(&this, begun)).await??;
-    args.board.update(|status| (status.begins_anew, status.standstill) = (false, None));
+    let begun = args.ledger.blocking(move || keep_only_ledger(&this, begun)).await??;
+    args.status_cell.update(|status| (status.is_resync_requested, status.stop_reason) = (false, None));
     Ok(Some(begun))
 }
 
-fn keep_the_ledger_alone(args: &ReplicatorArgs, begun: Reached) -> Result<Reached, CaptureError> {
+fn keep_only_ledger(args: &ReplicatorArgs, begun: CapturePosition) -> Result<CapturePosition, CaptureError> {
     let mut kept = args.ledger.read().clone();
     kept.note_gap_end(args.clock.now());
-    hold_ledger_alone(args, &kept, &begun)?;
+    replace_with_ledger(args, &kept, &begun)?;
     Ok(begun)
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
-use weft_core::ledger::answers::{room_mark, room_renewal_us};
+use weft_core::capture::ledger::compensations::{room_mark, room_renewal_us};
 
 use super::args::ReplicatorArgs;
 
@@ -23,12 +23,12 @@ pub async fn keep_writing(args: &ReplicatorArgs, interval: Duration, turn: &Mute
     loop {
         ticks.tick().await;
         // The table may not exist before capture has run.
-        if !args.board.get().running {
+        if !args.status_cell.get().running {
             continue;
         }
         let _turn = turn.lock().await;
         match args.source.writer.heartbeat(args.clock.now()).await {
-            Ok(server_id) => args.board.update(|status| status.server_id = server_id),
+            Ok(server_id) => args.status_cell.update(|status| status.server_id = server_id),
             Err(error) => {
                 tracing::debug!(%error, "cannot write the heartbeat");
                 continue;
@@ -47,7 +47,7 @@ pub async fn keep_writing(args: &ReplicatorArgs, interval: Duration, turn: &Mute
 /// heartbeats.
 pub async fn keep_leaving_room(args: &ReplicatorArgs, turn: &Mutex<()>) {
     loop {
-        while !args.board.get().running {
+        while !args.status_cell.get().running {
             sleep(ROOM_WAIT).await;
         }
         let held = turn.lock().await;

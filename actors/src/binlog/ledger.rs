@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinError;
-use weft_core::key_hash::KeyHash;
-use weft_core::ledger::{Ledger, LedgerView, SUB_MAPS};
-use weft_core::mark::Epoch;
-use weft_core::scn::{LogPosition, Scn};
-use weft_core::stop::Reason;
-use weft_core::time::Micros;
-use weft_core::version::Version;
+use weft_core::capture::ledger::{Ledger, LedgerView, SUB_MAPS};
+use weft_core::capture::mark::Epoch;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::{LogPosition, Scn};
+use weft_core::common::stop::Reason;
+use weft_core::common::time::Micros;
+use weft_core::common::version::Version;
 
-use crate::board::Board;
 use crate::offload::offload;
+use crate::shared_cell::SharedCell;
 
 /// One writer (the capture), many readers (the shards that apply to this instance).
 pub struct SharedLedger {
@@ -25,14 +25,14 @@ pub struct SharedLedger {
     read_to: watch::Sender<ReadTo>,
     probes: watch::Sender<Probes>,
     /// Why capture is stopped and needs an operator.
-    standstill: watch::Sender<Option<Reason>>,
+    stop_reason: watch::Sender<Option<Reason>>,
     /// Held during slow work on the ledger and its files.
     turn: Arc<Mutex<()>>,
     /// Held while a checkpoint is saved.
     saving: std::sync::Mutex<()>,
     /// The capture position at which versions were lost. It is cleared once the tables are marked as
     /// unverified.
-    pub(super) unreported_loss: Board<Option<Scn>>,
+    pub(super) unreported_loss: SharedCell<Option<Scn>>,
 }
 
 /// The server whose binlog is read, and the position reached. Positions of different servers cannot be
@@ -63,10 +63,10 @@ impl SharedLedger {
             ledger: RwLock::new(ledger),
             read_to,
             probes,
-            standstill: watch::Sender::new(None),
+            stop_reason: watch::Sender::new(None),
             turn: Arc::default(),
             saving: std::sync::Mutex::default(),
-            unreported_loss: Board::default(),
+            unreported_loss: SharedCell::default(),
         }
     }
 
@@ -101,19 +101,19 @@ impl SharedLedger {
     }
 
     /// Records why capture is stopped. `None` means that it runs.
-    pub fn stand_still(&self, why: Option<Reason>) {
-        self.standstill.send_replace(why);
+    pub fn set_stop_reason(&self, why: Option<Reason>) {
+        self.stop_reason.send_replace(why);
     }
 
     /// Whether capture is stopped and needs an operator.
-    pub fn is_at_standstill(&self) -> bool {
-        self.standstill.borrow().is_some()
+    pub fn is_capture_stopped(&self) -> bool {
+        self.stop_reason.borrow().is_some()
     }
 
     /// Waits until capture is stopped, and returns the reason.
-    pub async fn stands_still(&self) -> Reason {
-        let mut standstill = self.standstill.subscribe();
-        match standstill.wait_for(Option::is_some).await.map(|why| why.clone()) {
+    pub async fn wait_until_stopped(&self) -> Reason {
+        let mut stop_reason = self.stop_reason.subscribe();
+        match stop_reason.wait_for(Option::is_some).await.map(|why| why.clone()) {
             Ok(Some(why)) => why,
             Ok(None) | Err(_) => std::future::pending().await,
         }
@@ -167,7 +167,7 @@ impl SharedLedger {
     }
 
     /// Announces that capture is making progress within a long transaction.
-    pub fn gets_on(&self) {
+    pub fn note_progress(&self) {
         self.read_to.send_modify(|current| current.steps += 1);
     }
 
@@ -289,7 +289,7 @@ mod tests {
         let long = passed(900);
         for _ in 0..12 {
             tokio::time::sleep(5 * SECOND).await;
-            ledger.gets_on();
+            ledger.note_progress();
         }
         assert!(!long.is_finished());
         ledger.announce(at(900));

@@ -2,11 +2,11 @@
 //! no lookup per event.
 
 use ::metrics::{Counter, Gauge};
-use weft_core::buffer::frame;
-use weft_core::ledger::LedgerView;
-use weft_core::scn::Scn;
-use weft_core::time::Micros;
-use weft_core::transaction::{Body, RowKind, Transaction};
+use weft_core::capture::buffer::frame;
+use weft_core::capture::ledger::LedgerView;
+use weft_core::common::scn::Scn;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{Body, RowKind, Transaction};
 
 use super::args::ReplicatorArgs;
 use crate::metrics;
@@ -131,8 +131,8 @@ impl SourceGauges {
         };
         let (bytes, transactions) = args.buffer.size();
         let now = args.clock.now();
-        args.board.update(|status| status.look(args.heartbeat.is_some(), now));
-        let status = args.board.get();
+        args.status_cell.update(|status| status.look(args.heartbeat.is_some(), now));
+        let status = args.status_cell.get();
         self.lag.set(status.lag_us(now) as f64 / 1e6);
         self.clock_skew.set(status.clock_skew_us as f64 / 1e6);
         let ahead_us = status.heartbeat.map_or(0, |(written, _)| status.raised_stamp.since(written));

@@ -8,43 +8,43 @@
 //! | [`capture`] | Reads the binlog dump, and appends frames to the event buffer. |
 //! | [`pipe`] | Runs the capture engine of `weft-core`, and performs its I/O. |
 //! | [`restore`] | Brings the ledger up to the end of the event buffer. |
-//! | `regain` | Reads the end of the event buffer from the binlog again if a crash has lost it. |
+//! | `lost_frames` | Reads the end of the event buffer from the binlog again if a crash has lost it. |
 //! | `resume` | Finds the binlog position at which capture resumes. |
-//! | `starts` | Stores where each channel starts. |
-//! | `reuse` | Stops capture if a new primary has other transactions under GTIDs that were captured. |
-//! | `readers` | Stops capture if a reader has received more than the server's binlog contains. |
-//! | `set_back` | Undoes captured transactions that the rest of the site has continued without. |
+//! | `channel_starts` | Stores where each channel starts. |
+//! | `gtid_reuse` | Stops capture if a new primary has other transactions under GTIDs that were captured. |
+//! | `reader_check` | Stops capture if a reader has received more than the server's binlog contains. |
+//! | `roll_back` | Undoes captured transactions that the rest of the site has continued without. |
 //! | [`refill`] | Reads transactions from the binlog again that the event buffer no longer has. |
 //! | [`follow`] | Copies what another node captures. |
-//! | `replace` | Replaces this node's history with a copy of the serving node's. |
-//! | `numbering` | Lets readers detect that the history was replaced. |
+//! | `replace_history` | Replaces this node's history with a copy of the serving node's. |
+//! | `catalog_identity` | Lets readers detect that the history was replaced. |
 //! | [`gap`] | Restarts capture after changes were lost. |
 //! | [`chunk`] | Assigns an SCN to the rows that a table copy has read. |
 
 pub mod actor;
 pub mod args;
+pub mod buffer_search;
 pub mod capture;
+pub(crate) mod catalog_identity;
+mod channel_starts;
 pub mod checkpoint;
 pub mod chunk;
+pub mod dump_position;
 pub mod error;
 pub mod follow;
 pub mod gap;
+mod gtid_reuse;
 pub mod heartbeat;
 pub mod ledger;
+pub(crate) mod lost_frames;
 pub mod metrics;
-pub mod names;
-pub(crate) mod numbering;
 pub mod pipe;
-pub mod place;
-mod readers;
+mod reader_check;
 pub mod refill;
-pub(crate) mod regain;
-pub(crate) mod replace;
+pub(crate) mod replace_history;
 pub mod restore;
 mod resume;
-mod reuse;
-mod set_back;
-mod stamps;
-mod starts;
+mod roll_back;
+mod stamp_cleanup;
 pub mod status;
-pub mod when;
+pub mod table_name_case;

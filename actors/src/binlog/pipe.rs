@@ -10,23 +10,23 @@ use std::collections::hash_map::Entry;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-use weft_core::binlog::events::Events;
-use weft_core::binlog::table_map::{ColumnShape, TableShape};
-use weft_core::capture::{
-    CaptureConfig, CaptureEffect, CaptureEngine, CaptureMemory, DumpStart, Reading, SpillId,
+use weft_core::capture::binlog::event_batch::Events;
+use weft_core::capture::binlog::table_map::{ColumnShape, TableShape};
+use weft_core::capture::ledger::Ledger;
+use weft_core::capture::pipeline::{
+    CaptureConfig, CaptureEffect, CaptureEngine, CaptureMemory, CapturePass, DumpStart, SpillId,
 };
-use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem};
-use weft_core::ledger::Ledger;
-use weft_core::scn::{LogPosition, Scn};
-use weft_core::time::Micros;
-use weft_core::transaction::Transaction;
-use weft_core::unverified::Doubt;
+use weft_core::common::catalog::{CatalogEntry, CatalogId, CatalogItem};
+use weft_core::common::scn::{LogPosition, Scn};
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::Transaction;
+use weft_core::common::unverified::Doubt;
 
 use super::args::ReplicatorArgs;
+use super::dump_position::DumpPosition;
 use super::error::CaptureError;
 use super::ledger::SharedLedger;
-use super::names::name_case;
-use super::place::Place;
+use super::table_name_case::name_case;
 use crate::ports::{
     BufferError, EventBuffer, EventStream, SourceError, Spill, SpilledChunks, StoreError, StreamFrom,
     TableFacts,
@@ -41,7 +41,7 @@ pub trait Output: Send {
 }
 
 /// A capture engine, with its open spill files and binlog dumps.
-pub struct Pipe {
+pub struct CaptureDriver {
     args: Arc<ReplicatorArgs>,
     engine: CaptureEngine,
     memory: PipeMemory,
@@ -58,19 +58,19 @@ pub struct Pipe {
     cascades: Option<FedCascades>,
 }
 
-impl Pipe {
+impl CaptureDriver {
     /// # Errors
     /// The server cannot be asked, or the stored list of its binlog files cannot be read.
     pub async fn new(
         args: Arc<ReplicatorArgs>,
-        place: &Place,
-        reading: Reading,
-    ) -> Result<Pipe, CaptureError> {
+        place: &DumpPosition,
+        reading: CapturePass,
+    ) -> Result<CaptureDriver, CaptureError> {
         let ledger = match reading {
-            Reading::First => args.ledger.clone(),
-            Reading::Again(_) => Arc::new(SharedLedger::new(Ledger::default())),
+            CapturePass::First => args.ledger.clone(),
+            CapturePass::Again(_) => Arc::new(SharedLedger::new(Ledger::default())),
         };
-        let marked = matches!(reading, Reading::First).then(Vec::new);
+        let marked = matches!(reading, CapturePass::First).then(Vec::new);
         let cascades = (marked.is_some() && !args.feeds.0.is_empty()).then(FedCascades::default);
         let config = CaptureConfig {
             instance: args.instance.clone(),
@@ -93,7 +93,7 @@ impl Pipe {
             listed: place.listed.clone(),
             files: args.store.log_files()?,
         };
-        Ok(Pipe {
+        Ok(CaptureDriver {
             engine: CaptureEngine::new(config, start),
             memory: PipeMemory { ledger, buffer: args.buffer.clone() },
             server_id: place.server_id,
@@ -122,7 +122,7 @@ impl Pipe {
         Ok(())
     }
 
-    /// Like [`Pipe::take`], for a single event.
+    /// Like [`CaptureDriver::take`], for a single event.
     pub async fn take_event(&mut self, event: &[u8], output: &mut impl Output) -> Result<(), CaptureError> {
         self.engine.push(event)?;
         while let Some(effect) = self.engine.next_effect(&self.memory)? {
@@ -212,7 +212,7 @@ impl Pipe {
         // Stamping a large transaction has no other await. Without this yield it would block its thread for
         // many seconds, and with it every task queued there, including the keepalive of the peer link.
         tokio::task::yield_now().await;
-        self.memory.ledger.gets_on();
+        self.memory.ledger.note_progress();
         let spill = self.spill(id)?;
         if index == 0 {
             spill.pass = Some(spill.file.chunks()?);

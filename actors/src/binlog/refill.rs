@@ -11,47 +11,47 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
-use weft_core::binlog::resume::CapturedServer;
-use weft_core::buffer::frame;
-use weft_core::capture::Reading;
-use weft_core::gtid::GtidPosition;
-use weft_core::scn::{LogPosition, Scn};
-use weft_core::stop::{Reason, StopCode};
-use weft_core::time::Micros;
-use weft_core::transaction::Transaction;
+use weft_core::capture::binlog::resume::CapturedServer;
+use weft_core::capture::buffer::frame;
+use weft_core::capture::pipeline::CapturePass;
+use weft_core::common::gtid::GtidPosition;
+use weft_core::common::scn::{LogPosition, Scn};
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::Transaction;
 
 use super::args::ReplicatorArgs;
+use super::dump_position::DumpPosition;
 use super::error::CaptureError;
-use super::pipe::{Output, Pipe};
-use super::place::Place;
-use crate::caught::caught;
+use super::pipe::{CaptureDriver, Output};
+use crate::panics::catch_panic;
 use crate::ports::FrameStream;
 use crate::ports::Refill;
 use crate::ports::{CaptureStart, EventStream, FrameRef, SourceError, StreamFrom};
 use crate::task;
 
 /// The [`Refill`] that reads from an instance's binlog or archive.
-pub struct FromSource {
+pub struct BinlogRefill {
     args: Arc<ReplicatorArgs>,
 }
 
-impl FromSource {
-    pub fn new(args: Arc<ReplicatorArgs>) -> FromSource {
-        FromSource { args }
+impl BinlogRefill {
+    pub fn new(args: Arc<ReplicatorArgs>) -> BinlogRefill {
+        BinlogRefill { args }
     }
 }
 
-impl Refill for FromSource {
+impl Refill for BinlogRefill {
     fn refill(&self, after: Scn, until: Scn) -> BoxFuture<'_, Result<Box<dyn FrameStream>, SourceError>> {
         Box::pin(async move {
             let legs = self.legs(after, until).await?;
             tracing::info!(instance = self.args.instance, %after, %until, "reading changes from the binlog again");
-            Ok(Box::new(Refilled::start(legs, until)) as Box<dyn FrameStream>)
+            Ok(Box::new(RefillStream::start(legs, until)) as Box<dyn FrameStream>)
         })
     }
 }
 
-impl FromSource {
+impl BinlogRefill {
     /// Opens one dump for each server that the range covers. Only the archive has the positions of a former
     /// primary.
     async fn legs(&self, after: Scn, until: Scn) -> Result<Vec<RefillLeg>, SourceError> {
@@ -76,7 +76,7 @@ impl FromSource {
             let start = source.writer.history().await?.filter(is_it).ok_or_else(gone)?;
             return Ok(vec![self.leg_from_start(start, after, end).await?]);
         };
-        let place = Place {
+        let place = DumpPosition {
             from: StreamFrom::Position { file, position },
             epoch: server.epoch,
             server_id: server.server_id,
@@ -118,7 +118,7 @@ impl FromSource {
         end: LogPosition,
     ) -> Result<RefillLeg, SourceError> {
         let CaptureStart { epoch, server_id, gtid: gtids, .. } = start;
-        let place = Place {
+        let place = DumpPosition {
             from: StreamFrom::Gtid(gtids.clone()),
             epoch,
             server_id,
@@ -134,14 +134,14 @@ impl FromSource {
     async fn leg(
         &self,
         stream: Box<dyn EventStream>,
-        place: &Place,
+        place: &DumpPosition,
         after: Scn,
         end: LogPosition,
     ) -> Result<RefillLeg, SourceError> {
         let stamps = self.args.store.stamps_after(after, usize::MAX);
         let stamps = stamps.map_err(|error| as_source_error(error.into()))?;
-        let reading = Reading::Again(stamps.into_iter().collect());
-        let pipe = Pipe::new(self.args.clone(), place, reading).await.map_err(as_source_error)?;
+        let reading = CapturePass::Again(stamps.into_iter().collect());
+        let pipe = CaptureDriver::new(self.args.clone(), place, reading).await.map_err(as_source_error)?;
         Ok(RefillLeg { instance: self.args.instance.clone(), stream, pipe, end, only: None })
     }
 }
@@ -160,7 +160,7 @@ const FRAMES_AHEAD: usize = 16;
 struct RefillLeg {
     instance: String,
     stream: Box<dyn EventStream>,
-    pipe: Pipe,
+    pipe: CaptureDriver,
     end: LogPosition,
     /// The GTIDs that were captured from this server. The archive may have more, which capture got from the
     /// next server.
@@ -219,19 +219,19 @@ impl Output for ToReader {
 }
 
 /// The receiving end of a refill. Dropping it ends the refill.
-struct Refilled {
+struct RefillStream {
     frames: mpsc::Receiver<Result<FrameRef, SourceError>>,
     task: JoinHandle<()>,
 }
 
-impl Refilled {
+impl RefillStream {
     /// A stream that ends without an error counts as complete, and the reader continues after `until`. A
     /// panic must therefore become an error.
-    fn start(legs: Vec<RefillLeg>, until: Scn) -> Refilled {
+    fn start(legs: Vec<RefillLeg>, until: Scn) -> RefillStream {
         let (sender, frames) = mpsc::channel(FRAMES_AHEAD);
         let task = task::spawn(async move {
             let mut output = ToReader { frames: sender, until, only: None };
-            let read = caught(read_all(legs, &mut output)).await.unwrap_or_else(|panicked| {
+            let read = catch_panic(read_all(legs, &mut output)).await.unwrap_or_else(|panicked| {
                 Err(SourceError::Refused(Reason::internal("reading the binlog again", panicked)))
             });
             if let Err(error) = read {
@@ -239,17 +239,17 @@ impl Refilled {
                 let _ = output.frames.send(Err(error)).await;
             }
         });
-        Refilled { frames, task }
+        RefillStream { frames, task }
     }
 }
 
-impl Drop for Refilled {
+impl Drop for RefillStream {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-impl FrameStream for Refilled {
+impl FrameStream for RefillStream {
     fn next(&mut self) -> BoxFuture<'_, Result<Option<FrameRef>, SourceError>> {
         Box::pin(async move { self.frames.recv().await.transpose() })
     }
@@ -264,9 +264,9 @@ fn as_source_error(error: CaptureError) -> SourceError {
 
 #[cfg(test)]
 mod tests {
-    use weft_core::binlog::events::Events;
-    use weft_core::binlog::log_file::LogFiles;
-    use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem};
+    use weft_core::capture::binlog::event_batch::Events;
+    use weft_core::capture::binlog::log_file::LogFiles;
+    use weft_core::common::catalog::{CatalogEntry, CatalogId, CatalogItem};
 
     use super::*;
     use crate::ports::CaptureStore;
@@ -286,7 +286,7 @@ mod tests {
         files.lose(1);
         node.store.save_log_files(&files).expect("it has room");
         let (after, until) = (Scn::of_transaction(1, 1, 4), Scn::of_transaction(1, 1, 900));
-        let refused = FromSource::new(node.args.clone()).refill(after, until).await.err();
+        let refused = BinlogRefill::new(node.args.clone()).refill(after, until).await.err();
         assert!(matches!(refused, Some(SourceError::Purged(_))), "{refused:?}");
     }
 
@@ -311,12 +311,13 @@ mod tests {
         let node = SiteNode::start("a", Arc::new(ModelBuffer::default()), ModelStore::default());
         let from = StreamFrom::Position { file: "binlog.000001".into(), position: 4 };
         let gtids = GtidPosition::default();
-        let place = Place { from, epoch: 1, server_id: 1, log_index: 1, log_pos: 4, gtids, listed: None };
+        let place =
+            DumpPosition { from, epoch: 1, server_id: 1, log_index: 1, log_pos: 4, gtids, listed: None };
         let (after, until) = (Scn::of_transaction(1, 1, 4), Scn::of_transaction(1, 1, 900));
         let dump = Box::new(Rotating(Some(events), Events::default()));
         let end = LogPosition { log_index: 1, log_pos: 900 };
-        let leg = FromSource::new(node.args.clone()).leg(dump, &place, after, end).await?;
-        Refilled::start(vec![leg], until).next().await.map(|frame| assert!(frame.is_none()))
+        let leg = BinlogRefill::new(node.args.clone()).leg(dump, &place, after, end).await?;
+        RefillStream::start(vec![leg], until).next().await.map(|frame| assert!(frame.is_none()))
     }
 
     /// Capture need not have seen the loss yet.

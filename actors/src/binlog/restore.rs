@@ -3,33 +3,33 @@
 
 use std::sync::MutexGuard;
 
-use weft_core::buffer::frame;
-use weft_core::buffer::restore::LostVersions;
-use weft_core::ledger::Ledger;
-use weft_core::scn::Scn;
-use weft_core::stamp;
-use weft_core::transaction::Body;
+use weft_core::capture::buffer::frame;
+use weft_core::capture::buffer::restore::LostVersions;
+use weft_core::capture::ledger::Ledger;
+use weft_core::capture::stamp;
+use weft_core::common::scn::Scn;
+use weft_core::common::transaction::Body;
 
-use super::args::{Reached, ReplicatorArgs};
+use super::args::{CapturePosition, ReplicatorArgs};
 use super::checkpoint::{self, Checkpoints, LoadError, Loaded};
 use super::error::CaptureError;
-use super::replace::finish_replacing;
+use super::replace_history::finish_replacing;
 
 #[derive(Debug, PartialEq)]
-pub(crate) enum Restored {
-    To(Reached),
+pub(crate) enum RestoreOutcome {
+    To(CapturePosition),
     /// The checkpoint and the buffer together lack versions. Both are left unchanged, because the serving
     /// node or the source may have what is missing. `ahead` is the checkpoint's position if only the frames
     /// up to it are missing.
     Lacking {
-        ahead: Option<Reached>,
+        ahead: Option<CapturePosition>,
     },
 }
 
 /// Brings the ledger up to the end of the buffer, and returns the position that capture had reached. The
 /// position is exact, because after a failover no buffered transaction may be read again. An interrupted
 /// replacement is finished first.
-pub(crate) fn restore_ledger(args: &ReplicatorArgs) -> Result<Restored, CaptureError> {
+pub(crate) fn restore_ledger(args: &ReplicatorArgs) -> Result<RestoreOutcome, CaptureError> {
     if args.store.is_void()? {
         tracing::warn!(
             instance = args.instance,
@@ -49,26 +49,26 @@ pub(crate) fn restore_ledger(args: &ReplicatorArgs) -> Result<Restored, CaptureE
         let mut reached = args.reached.get();
         args.ledger.write(|ledger| roll_forward(args, ledger, &mut reached))?;
         args.reached.update(|current| current.clone_from(&reached));
-        return Ok(Restored::To(reached));
+        return Ok(RestoreOutcome::To(reached));
     }
     // A checkpoint that was saved meanwhile would release frames that the previous checkpoint needs.
     let saving = args.ledger.saving();
     let loaded = checkpoint::load(args.store.as_ref(), args.buffer.newest());
     let saved = loaded.as_ref().ok().and_then(Option::as_ref).map(|(ledger, _)| ledger.scn());
     if lost_versions(args, saved).is_none() {
-        return start_from(args, loaded, &saving).map(Restored::To);
+        return start_from(args, loaded, &saving).map(RestoreOutcome::To);
     }
     let Err(LoadError::Ahead { image, reached, .. }) = loaded else {
-        return Ok(Restored::Lacking { ahead: None });
+        return Ok(RestoreOutcome::Lacking { ahead: None });
     };
     // On a full disk, the oldest frames make space for the lost ones.
     args.buffer.keep_after(image);
-    Ok(Restored::Lacking { ahead: Some(reached) })
+    Ok(RestoreOutcome::Lacking { ahead: Some(reached) })
 }
 
-/// Continues after [`Restored::Lacking`] with whatever the node has now. Versions that are still missing are
+/// Continues after [`RestoreOutcome::Lacking`] with whatever the node has now. Versions that are still missing are
 /// given up.
-pub(super) fn restore_what_is_left(args: &ReplicatorArgs) -> Result<Reached, CaptureError> {
+pub(super) fn restore_what_is_left(args: &ReplicatorArgs) -> Result<CapturePosition, CaptureError> {
     args.buffer.publish()?;
     let saving = args.ledger.saving();
     start_from(args, checkpoint::load(args.store.as_ref(), args.buffer.newest()), &saving)
@@ -83,7 +83,7 @@ fn start_from(
     args: &ReplicatorArgs,
     loaded: Loaded,
     saving: &MutexGuard<'_, ()>,
-) -> Result<Reached, CaptureError> {
+) -> Result<CapturePosition, CaptureError> {
     let dropped_horizon =
         if let Err(LoadError::Ahead { horizon, .. }) = loaded { Some(horizon) } else { None };
     let loaded = loaded.unwrap_or_else(|error| {
@@ -116,7 +116,7 @@ fn start_from(
 fn roll_forward(
     args: &ReplicatorArgs,
     ledger: &mut Ledger,
-    reached: &mut Reached,
+    reached: &mut CapturePosition,
 ) -> Result<(), CaptureError> {
     let buffer = args.buffer.as_ref();
     let Some(oldest) = buffer.oldest() else { return Ok(()) };
@@ -154,9 +154,9 @@ fn roll_forward(
 mod tests {
     use std::sync::Arc;
 
-    use weft_core::key_hash::KeyHash;
-    use weft_core::ledger::LedgerView;
-    use weft_core::time::Micros;
+    use weft_core::capture::ledger::LedgerView;
+    use weft_core::common::key_hash::KeyHash;
+    use weft_core::common::time::Micros;
 
     use super::*;
     use crate::testing::buffer::ModelBuffer;
@@ -173,7 +173,7 @@ mod tests {
 
     fn restored(disk: &(ModelBuffer, ModelStore)) -> Arc<ReplicatorArgs> {
         let args = process(disk);
-        assert!(matches!(restore_ledger(&args), Ok(Restored::To(_))));
+        assert!(matches!(restore_ledger(&args), Ok(RestoreOutcome::To(_))));
         args
     }
 
@@ -199,7 +199,7 @@ mod tests {
             assert_eq!(restored(&disk).ledger.read().horizon(), Micros::ZERO);
             disk.0.forget_up_to(scn(2));
             let args = process(&disk);
-            assert_eq!(restore_ledger(&args).ok(), Some(Restored::Lacking { ahead: None }));
+            assert_eq!(restore_ledger(&args).ok(), Some(RestoreOutcome::Lacking { ahead: None }));
             restore_what_is_left(&args).expect("what is held is sound");
             assert_eq!(args.ledger.read().horizon(), Micros::from_secs(501), "{set}");
         }
@@ -212,13 +212,13 @@ mod tests {
         disk.0.forget_up_to(scn(1));
         for _ in 0..2 {
             let args = process(&disk);
-            assert_eq!(restore_ledger(&args).ok(), Some(Restored::Lacking { ahead: None }));
+            assert_eq!(restore_ledger(&args).ok(), Some(RestoreOutcome::Lacking { ahead: None }));
             restore_what_is_left(&args).expect("what is held is sound");
             assert_eq!(Checkpoints::of(&args).write(), Ok(None));
         }
         let args = process(&disk);
         restore_what_is_left(&args).expect("what is held is sound");
-        crate::binlog::regain::report_lost_versions(&args).await.expect("the source takes the mark");
+        crate::binlog::lost_frames::report_lost_versions(&args).await.expect("the source takes the mark");
         assert_eq!(Checkpoints::of(&args).write(), Ok(Some(scn(3))));
         assert_eq!(restored(&disk).ledger.unreported_loss.get(), None);
     }

@@ -5,30 +5,30 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use weft_core::binlog::primary::{Candidate, LastCaptured};
-use weft_core::binlog::resume::{
-    Answering, Begun, BufferedHistory, CaptureProgress, CapturedServer, Resume, captured_flavour,
+use weft_core::capture::binlog::primary::{Candidate, LastCaptured};
+use weft_core::capture::binlog::resume::{
+    BufferedHistory, CaptureProgress, CapturedServer, ConnectedServer, NewestEpoch, Resume, captured_flavour,
     horizon_without_frames, resume, split_log_name, unnumbered_file,
 };
-use weft_core::buffer::frame;
-use weft_core::capture::{ListedGtids, refuse_unlogged};
-use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem};
-use weft_core::gtid::{Gtid, GtidPosition};
-use weft_core::scn::LogPosition;
-use weft_core::scn::Scn;
-use weft_core::stop::StopCode;
+use weft_core::capture::buffer::frame;
+use weft_core::capture::pipeline::{ListedGtids, refuse_unlogged};
+use weft_core::common::catalog::{CatalogEntry, CatalogId, CatalogItem};
+use weft_core::common::gtid::{Gtid, GtidPosition};
+use weft_core::common::scn::LogPosition;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::StopCode;
 
-use super::args::{Reached, ReplicatorArgs};
+use super::args::{CapturePosition, ReplicatorArgs};
+use super::channel_starts::{self, ChannelStarts};
 use super::checkpoint::Checkpoints;
+use super::dump_position::DumpPosition;
 use super::error::CaptureError;
 use super::gap;
-use super::names::name_case;
+use super::gtid_reuse::refuse_reused_gtids;
+use super::lost_frames::{recover_ledger, report_lost_versions};
 use super::pipe::add_to_catalog;
-use super::place::Place;
-use super::regain::{regain_ledger, report_lost_versions};
-use super::reuse::refuse_reused_gtids;
-use super::set_back::set_back;
-use super::starts::{self, ChannelStarts};
+use super::roll_back::roll_back;
+use super::table_name_case::name_case;
 use crate::metrics;
 use crate::ports::{CaptureStart, EpochStart, EventBuffer, SourceError, SourceIdentity, StreamFrom};
 
@@ -39,9 +39,9 @@ const LISTED_WITHIN: Duration = Duration::from_secs(15);
 ///
 /// # Errors
 /// The source cannot be asked, or has lost transactions that were captured.
-pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureError> {
-    let reached = regain_ledger(args).await?;
-    let reached = gap::begin_anew_if_told(args).await?.unwrap_or(reached);
+pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<DumpPosition, CaptureError> {
+    let reached = recover_ledger(args).await?;
+    let reached = gap::resync_if_requested(args).await?.unwrap_or(reached);
     let last = CapturedServer::newest_of(&args.buffer.catalog())
         .map(|CapturedServer { server_id, .. }| LastCaptured { server_id, gtids: reached.gtids.clone() });
     let found = args.source.reader.identify(last.clone()).await?;
@@ -55,17 +55,17 @@ pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureErro
     report_lost_versions(args).await?;
     let this = (args.clone(), start.clone());
     let captured = args.ledger.blocking(move || captured(&this.0, &this.1, reached)).await??;
-    let (place, server) = go_on(args, &captured, &identity, last, &start).await?;
+    let (place, server) = choose_resume(args, &captured, &identity, last, &start).await?;
     if CapturedServer::newest_of(&args.buffer.catalog()).is_none_or(|known| known.epoch < server.epoch) {
         add_server(args.buffer.as_ref(), &server)?;
     }
-    starts::store(args, &identity, &place, places).await?;
+    channel_starts::store(args, &identity, &place, places).await?;
     let newest = args.buffer.newest();
     let scn = newest.unwrap_or(captured.scn);
     if let Some(note) = args.feeds.note(&args.buffer.catalog()) {
         add_to_catalog(args.buffer.as_ref(), scn, note.for_formats(args.upgrade.formats()))?;
     }
-    args.reached.update(|reached| *reached = Reached { scn, gtids: place.gtids.clone() });
+    args.reached.update(|reached| *reached = CapturePosition { scn, gtids: place.gtids.clone() });
     if newest.is_none() {
         // Once the instance is in another epoch, only the checkpoint has the GTIDs from before the first
         // frame.
@@ -74,7 +74,7 @@ pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureErro
     }
     let position = LogPosition { log_index: place.log_index, log_pos: place.log_pos };
     args.ledger.follow(place.server_id, position);
-    args.board.update(|status| status.server_id = place.server_id);
+    args.status_cell.update(|status| status.server_id = place.server_id);
     Ok(place)
 }
 
@@ -93,13 +93,13 @@ async fn check_filters(args: &ReplicatorArgs) -> Result<(), CaptureError> {
 }
 
 /// Decides on which server and at which position capture resumes, and makes the necessary preparations.
-async fn go_on(
+async fn choose_resume(
     args: &Arc<ReplicatorArgs>,
     captured: &CaptureProgress,
     identity: &SourceIdentity,
     last: Option<LastCaptured>,
     stored: &CaptureStart,
-) -> Result<(Place, CapturedServer), CaptureError> {
+) -> Result<(DumpPosition, CapturedServer), CaptureError> {
     let answering = answering(args, identity).await?;
     match resume(captured, &answering) {
         Resume::Stop(reason) => Err(CaptureError::Stopped(reason)),
@@ -112,7 +112,7 @@ async fn go_on(
         Resume::BeforeGap(reason) => Err(SourceError::Purged(reason).into()),
         Resume::SetBack { to, reason } => {
             let this = args.clone();
-            let has_versions = args.ledger.blocking(move || set_back(&this, &to)).await??;
+            let has_versions = args.ledger.blocking(move || roll_back(&this, &to)).await??;
             Err(CaptureError::Overtaken(if has_versions {
                 reason
             } else {
@@ -123,7 +123,7 @@ async fn go_on(
             }))
         }
         Resume::At { file, position } => {
-            let place = Place {
+            let place = DumpPosition {
                 from: StreamFrom::Position { file, position },
                 epoch: captured.scn.epoch,
                 server_id: captured.server.server_id,
@@ -139,20 +139,26 @@ async fn go_on(
             let server_id = identity.server.server_id;
             let server = CapturedServer { epoch, server_id, log_base };
             if epoch > stored.epoch {
-                save_before_epoch(args, Reached { scn: captured.scn, gtids: gtids.clone() }).await?;
+                save_before_epoch(args, CapturePosition { scn: captured.scn, gtids: gtids.clone() }).await?;
                 begin_epoch(args, &server, identity, &gtids, stored).await?;
             }
             let from = StreamFrom::Gtid(gtids.clone());
-            Ok((Place { from, epoch, server_id, log_index: 0, log_pos: 0, gtids, listed: None }, server))
+            Ok((
+                DumpPosition { from, epoch, server_id, log_index: 0, log_pos: 0, gtids, listed: None },
+                server,
+            ))
         }
     }
 }
 
-async fn answering(args: &ReplicatorArgs, identity: &SourceIdentity) -> Result<Answering, CaptureError> {
+async fn answering(
+    args: &ReplicatorArgs,
+    identity: &SourceIdentity,
+) -> Result<ConnectedServer, CaptureError> {
     let SourceIdentity { server, file, position, .. } = identity.clone();
     let files = args.source.reader.files().await?;
     let ends = if files.server_id == server.server_id { files.ends } else { Vec::new() };
-    Ok(Answering { server, file, position, ends })
+    Ok(ConnectedServer { server, file, position, ends })
 }
 
 /// Waits for a while, and then checks whether the server still lacks the transactions.
@@ -172,13 +178,13 @@ async fn begin_history(args: &ReplicatorArgs) -> Result<(CaptureStart, ChannelSt
     if let Some(start) = args.source.writer.history().await? {
         return Ok((start, ChannelStarts::new()));
     }
-    let places = starts::find_all(args).await?;
-    Ok((args.source.writer.begin(starts::oldest(&places)).await?, places))
+    let places = channel_starts::find_all(args).await?;
+    Ok((args.source.writer.begin(channel_starts::oldest(&places)).await?, places))
 }
 
 /// Only the checkpoint has the GTIDs that produced no frame, and the position of an empty buffer. Without it,
 /// a node that is killed just after starting an epoch would conclude that it had missed the previous one.
-async fn save_before_epoch(args: &Arc<ReplicatorArgs>, place: Reached) -> Result<(), CaptureError> {
+async fn save_before_epoch(args: &Arc<ReplicatorArgs>, place: CapturePosition) -> Result<(), CaptureError> {
     if args.buffer.newest().is_none() {
         args.reached.set(place);
     }
@@ -217,7 +223,7 @@ async fn begin_epoch(
     Ok(())
 }
 
-fn forget_earlier_epochs(args: &ReplicatorArgs, start: &CaptureStart, reached: &Reached) {
+fn forget_earlier_epochs(args: &ReplicatorArgs, start: &CaptureStart, reached: &CapturePosition) {
     let gtids = (reached.scn > Scn::ZERO).then_some(&reached.gtids);
     if let Some(horizon) = horizon_without_frames(&start.gtid, start.versions_to, gtids) {
         args.ledger.unreported_loss.set(Some(reached.scn));
@@ -234,12 +240,12 @@ fn forget_earlier_epochs(args: &ReplicatorArgs, start: &CaptureStart, reached: &
 fn captured(
     args: &ReplicatorArgs,
     start: &CaptureStart,
-    reached: Reached,
+    reached: CapturePosition,
 ) -> Result<CaptureProgress, CaptureError> {
     let (log_base, log_index) =
         split_log_name(&start.file).ok_or_else(|| CaptureError::Stopped(unnumbered_file(&start.file)))?;
     let (epoch, server_id) = (start.epoch, start.server_id);
-    let begun = Begun {
+    let begun = NewestEpoch {
         server: CapturedServer { epoch, server_id, log_base: log_base.to_owned() },
         scn: Scn::of_transaction(epoch, log_index, start.position),
         gtids: start.gtid.clone(),
@@ -286,8 +292,8 @@ fn add_server(buffer: &dyn EventBuffer, server: &CapturedServer) -> Result<(), C
 
 #[cfg(test)]
 mod tests {
-    use weft_core::ledger::LedgerView;
-    use weft_core::time::Micros;
+    use weft_core::capture::ledger::LedgerView;
+    use weft_core::common::time::Micros;
 
     use super::*;
     use crate::testing::buffer::ModelBuffer;
@@ -303,10 +309,12 @@ mod tests {
         let (scn, gtids) = (Scn::of_transaction(1, 41, 4), GtidPosition::default());
         let first = process();
         first.buffer.begin(scn).expect("memory takes it");
-        save_before_epoch(&first, Reached { scn, gtids: gtids.clone() }).await.expect("memory takes it");
+        save_before_epoch(&first, CapturePosition { scn, gtids: gtids.clone() })
+            .await
+            .expect("memory takes it");
 
         let second = process();
-        let reached = regain_ledger(&second).await.expect("what is held is sound");
+        let reached = recover_ledger(&second).await.expect("what is held is sound");
         let (file, versions_to) = ("db.000000".to_owned(), Micros::from_secs(500));
         let start = CaptureStart {
             epoch: 2,

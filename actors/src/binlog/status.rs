@@ -1,9 +1,9 @@
 //! The status of an instance's capture on this node. The replicator or the follower writes it. The admin API,
 //! the readers and the choice of the serving node use it.
 
-use weft_core::scn::Scn;
-use weft_core::stop::Reason;
-use weft_core::time::Micros;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::Reason;
+use weft_core::common::time::Micros;
 
 /// The current state of one instance's capture.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -15,7 +15,7 @@ pub struct SourceHealth {
     /// Why it is not running, and what to do.
     pub reason: Option<Reason>,
     /// The same reason, if the problem needs an operator.
-    pub standstill: Option<Reason>,
+    pub stop_reason: Option<Reason>,
     /// The problem is local: this node cannot read or write its own data.
     pub fails_here: bool,
     /// The server has purged the binlog that this node needs next. Only a node that has captured further
@@ -24,7 +24,7 @@ pub struct SourceHealth {
     /// This node's history differs from the site's or is too old to continue, and is being replaced.
     pub is_superseded: bool,
     /// An operator has told capture to give up the lost changes and restart at the end of the binlog.
-    pub begins_anew: bool,
+    pub is_resync_requested: bool,
     pub scn: Option<Scn>,
     /// The captured GTID position, in the server's format.
     pub gtid: String,
@@ -68,7 +68,7 @@ impl SourceHealth {
 
     /// Whether capture is stopped because changes were lost.
     pub fn is_at_gap(&self) -> bool {
-        self.standstill.as_ref().is_some_and(Reason::is_gap)
+        self.stop_reason.as_ref().is_some_and(Reason::is_gap)
     }
 
     /// Whether there is no sign yet that the binlog is read. The sign is a heartbeat, or a running capture if

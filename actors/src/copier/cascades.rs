@@ -1,12 +1,12 @@
-//! Comparing tables whose rows change by [cascades](weft_core::cascade) that the source does not log.
+//! Comparing tables whose rows change by [cascades](weft_core::transport::cascade) that the source does not log.
 //!
 //! While such a table is incomplete, a cascade at the target misses the descendants of the missing rows. A chunk may also
 //! bring a row that a cascade has changed since it was read. So these tables are always compared, from the top down.
 
-use weft_core::copy::job::StoredJob;
-use weft_core::copy::safety::{compared_first, is_cascaded_into};
-use weft_core::tables::TableName;
-use weft_core::unverified::{Doubt, DoubtCause};
+use weft_core::apply::copy::job::StoredJob;
+use weft_core::apply::copy::safety::{compared_first, is_cascaded_into};
+use weft_core::common::tables::TableName;
+use weft_core::common::unverified::{Doubt, DoubtCause};
 
 use super::{CopyPass, in_time};
 use crate::node::fill::CopyError;
@@ -17,13 +17,13 @@ const ROUNDS_MAX: u32 = 3;
 impl CopyPass<'_> {
     /// Compares a table, with care for the cascades that pass through it.
     pub(super) async fn compare_in_order(&self, mut stored: StoredJob) -> Result<StoredJob, CopyError> {
-        let (book, into) = (self.copier.book, stored.job.into.clone());
-        let graph = book.direction.target().cascades();
+        let (job_list, into) = (self.copier.job_list, stored.job.into.clone());
+        let graph = job_list.direction.target().cascades();
         if !is_cascaded_into(&graph, &into) {
             return self.compare(stored).await;
         }
         let below = graph.descendants(&into);
-        let open = book.unfinished().into_iter().filter(|other| other.job.is_open());
+        let open = job_list.unfinished().into_iter().filter(|other| other.job.is_open());
         let open: Vec<TableName> = open.map(|other| other.job.into).collect();
         if let Some(above) = compared_first(&graph, &into, &open) {
             return Err(CopyError::Waits(format!(
@@ -31,20 +31,20 @@ impl CopyPass<'_> {
             )));
         }
         for round in 1..=ROUNDS_MAX {
-            let mended = stored.job.rows_mended;
+            let repaired_before = stored.job.rows_mended;
             stored = self.compare(stored).await?;
-            let is_last = round == ROUNDS_MAX || stored.job.rows_mended == mended;
+            let is_last = round == ROUNDS_MAX || stored.job.rows_mended == repaired_before;
             if is_last {
                 break;
             }
             stored.job.compare_again();
             self.save(&stored).await?;
-            book.record_progress(&stored, 0);
+            job_list.record_progress(&stored, 0);
         }
         let doubt =
             Doubt::of(DoubtCause::CascadesUncertain, below.into_iter().filter(|table| !open.contains(table)));
         if !doubt.tables.is_empty() {
-            in_time(book.direction.target().mark_unverified(&doubt)).await?;
+            in_time(job_list.direction.target().mark_unverified(&doubt)).await?;
         }
         Ok(stored)
     }

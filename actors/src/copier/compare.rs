@@ -2,22 +2,22 @@
 //! resumes from its stored cursor.
 
 use futures::FutureExt;
-use weft_core::copy::deletes::DeletedBy;
-use weft_core::copy::job::StoredJob;
+use weft_core::apply::copy::deletes::DeletedBy;
+use weft_core::apply::copy::job::StoredJob;
 
 use super::ports::{ComparedScope, RepairProgress};
 use super::sites::DirectionRequest;
 use super::{Copier, CopyPass, in_time};
-use crate::board::Board;
 use crate::node::fill::CopyError;
+use crate::shared_cell::SharedCell;
 
 impl CopyPass<'_> {
     /// If rows were evicted meanwhile, a second round runs without evictions, because a row that the source has must not
     /// stay lost. That happens if a mask or a collation makes two values equal only at the target.
     pub(super) async fn compare(&self, stored: StoredJob) -> Result<StoredJob, CopyError> {
-        let Copier { route, book, comparisons, .. } = self.copier;
+        let Copier { route, job_list, comparisons, .. } = self.copier;
         let (mut stored, mut was_stale) = (self.round(stored).await?, false);
-        book.direction.copy.stale.update(|stale| was_stale = stale.remove(&stored.job.into));
+        job_list.direction.copy.stale.update(|stale| was_stale = stale.remove(&stored.job.into));
         if !was_stale {
             return Ok(stored);
         }
@@ -28,12 +28,12 @@ impl CopyPass<'_> {
         }
         stored.job.compare_again();
         self.save(&stored).await?;
-        book.record_progress(&stored, 0);
+        job_list.record_progress(&stored, 0);
         self.round(stored).await
     }
 
     async fn round(&self, mut stored: StoredJob) -> Result<StoredJob, CopyError> {
-        let Copier { book, comparisons, .. } = self.copier;
+        let Copier { job_list, comparisons, .. } = self.copier;
         let table = stored.job.table.clone();
         let scope = comparisons.scope(&table)?;
         self.require_filled(&scope).await?;
@@ -41,17 +41,17 @@ impl CopyPass<'_> {
         if pair.is_some_and(|pair| pair.source.is_keyless) {
             return self.compare_keyless(stored).boxed().await;
         }
-        let graph = book.direction.target().cascades();
+        let graph = job_list.direction.target().cascades();
         let trusts_source =
             self.copier.context(&table).has_only_rows_of_source(&stored.job, scope.writers, &graph);
-        let right = stored.job.right.as_deref().or(trusts_source.then_some(book.direction.from.as_str()));
+        let right = stored.job.right.as_deref().or(trusts_source.then_some(job_list.direction.from.as_str()));
         let ranks = comparisons.ranks(&table, right)?;
         if scope.instances > 2 {
             // A change that was in transit between two of them when a channel began may never reach the third.
             comparisons.pass_barrier(&table).await?;
         }
         self.guard_deletes(&mut stored, DeletedBy::Comparison).await?;
-        let progress = Board::new(RepairProgress { rows_repaired: stored.job.rows_mended, left: None });
+        let progress = SharedCell::new(RepairProgress { rows_repaired: stored.job.rows_mended, left: None });
         let opened = comparisons.open_repair(&table, ranks, progress.clone()).await;
         if opened.is_err() && self.is_dropped(&stored).await? {
             return Err(CopyError::Dropped);
@@ -65,7 +65,7 @@ impl CopyPass<'_> {
             )));
         }
         repair.adapt(&mut stored.job.compared_to);
-        book.record_progress(&stored, 0);
+        job_list.record_progress(&stored, 0);
         let mut cursor = stored.job.compared_to.clone();
         while let Some(rows) = repair.next_stretch(&mut cursor).await? {
             let RepairProgress { rows_repaired, left } = progress.get();
@@ -77,7 +77,7 @@ impl CopyPass<'_> {
                 stored.job.compared_to = cursor.clone();
             }
             self.save(&stored).await?;
-            book.record_progress(&stored, more);
+            job_list.record_progress(&stored, more);
         }
         progress.get().left.map_or(Ok(stored), |why| Err(CopyError::Waits(why)))
     }

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use futures::{FutureExt, TryStreamExt};
 use tokio::time::{Instant, sleep_until};
-use weft_core::copy::chunk::ChunkSize;
-use weft_core::copy::deletes::DeletedBy;
-use weft_core::copy::job::{CopyStep, CopyTerms, StoredJob, TableJob};
-use weft_core::instance::DirectionName;
-use weft_core::time::{JUMP_MAX_US, Micros};
+use weft_core::apply::copy::chunk::ChunkSize;
+use weft_core::apply::copy::deletes::DeletedBy;
+use weft_core::apply::copy::job::{CopyConditions, CopyStep, StoredJob, TableJob};
+use weft_core::common::instance::DirectionName;
+use weft_core::common::time::{JUMP_MAX_US, Micros};
 
 use super::sites::{CopyRequest, DirectionRequest};
 use super::{Copier, CopyPass, TABLE_AGAIN_AFTER, in_time};
@@ -22,11 +22,11 @@ const PROBE_ROWS: u64 = 100;
 
 impl CopyPass<'_> {
     pub(super) async fn fill(&self) -> Result<(), CopyError> {
-        let Copier { route, book, .. } = self.copier;
-        if book.due(CopyStep::Fill).is_empty() {
+        let Copier { route, job_list, .. } = self.copier;
+        if job_list.due(CopyStep::Fill).is_empty() {
             return Ok(());
         }
-        if !book.direction.board.get().phase.runs() {
+        if !job_list.direction.status_cell.get().phase.runs() {
             return Err(not_running());
         }
         self.announce().await?;
@@ -44,9 +44,9 @@ impl CopyPass<'_> {
     /// Copied rows are not relayed. So each instance that gets the source's changes through the target is told to copy
     /// the table from the target.
     async fn announce(&self) -> Result<(), CopyError> {
-        let Copier { route, book, sites, .. } = self.copier;
+        let Copier { route, job_list, sites, .. } = self.copier;
         let (mut orders, mut announced) =
-            (BTreeMap::<DirectionName, Vec<TableJob>>::new(), book.due(CopyStep::Fill));
+            (BTreeMap::<DirectionName, Vec<TableJob>>::new(), job_list.due(CopyStep::Fill));
         announced
             .retain(|stored| !stored.job.is_announced && !route.downstream(&stored.job.table).is_empty());
         if announced.is_empty() {
@@ -59,7 +59,7 @@ impl CopyPass<'_> {
             for next in route.downstream(&job.table) {
                 let rows = (job.rows_expected, Some(0));
                 let onward =
-                    TableJob::plan(table.clone(), next.target_of(&table), rows, CopyTerms::default());
+                    TableJob::plan(table.clone(), next.target_of(&table), rows, CopyConditions::default());
                 orders.entry(next.name()).or_default().push(onward);
             }
         }
@@ -74,12 +74,12 @@ impl CopyPass<'_> {
         }
         for mut stored in announced {
             if let Some(why) = &unheard {
-                book.waits(&stored.job.table, why.clone(), TABLE_AGAIN_AFTER);
+                job_list.waits(&stored.job.table, why.clone(), TABLE_AGAIN_AFTER);
                 continue;
             }
             stored.job.is_announced = true;
             self.save(&stored).await?;
-            book.record_progress(&stored, 0);
+            job_list.record_progress(&stored, 0);
         }
         Ok(())
     }
@@ -87,22 +87,22 @@ impl CopyPass<'_> {
     /// Returns when the target's clock will have passed the versions that the source knows. Copied rows have no version,
     /// so only the clock makes a write at the target newer than the row that it changes.
     async fn writable_at(&self) -> Result<Instant, CopyError> {
-        let Copier { route, book, sites, .. } = self.copier;
+        let Copier { route, job_list, sites, .. } = self.copier;
         if !route.is_two_way() {
             return Ok(Instant::now());
         }
-        let newest: Micros = sites.ask(&book.direction.from, CopyRequest::NewestVersion).await?;
+        let newest: Micros = sites.ask(&job_list.direction.from, CopyRequest::NewestVersion).await?;
         let clock = in_time(self.session.lock().await.clock()).await?;
         Ok(Instant::now() + Duration::from_micros(newest.plus(1_000_000).since(clock).min(JUMP_MAX_US)))
     }
 
     async fn fill_table(&self, mut stored: StoredJob, size: ChunkSize) -> Result<StoredJob, CopyError> {
-        let Copier { route, book, sites, chunks, .. } = self.copier;
+        let Copier { route, job_list, sites, chunks, .. } = self.copier;
         let table = stored.job.table.clone();
         if !stored.job.is_announced && !route.downstream(&table).is_empty() {
             return Err(CopyError::Waits(format!(
                 "the copy starts after the instances that replicate from {} have been notified",
-                book.direction.to
+                job_list.direction.to
             )));
         }
         for before in route.upstream(&table) {
@@ -124,7 +124,7 @@ impl CopyPass<'_> {
         // The first rows are missing again if somebody emptied the target's table meanwhile.
         let first =
             ChunkQuery { table, after: None, size: ChunkSize { rows: size.rows.min(PROBE_ROWS), ..size } };
-        let again = fill(&book.direction, chunks, first).try_next().await?;
+        let again = fill(&job_list.direction, chunks, first).try_next().await?;
         if again.is_some_and(|again| again.inserted + again.in_doubt > 0) {
             let compares = !route.terms(&stored.job.table).is_fan_in;
             stored.job = TableJob { compares, filled_to: None, rows_filled: 0, ..stored.job };
@@ -136,13 +136,13 @@ impl CopyPass<'_> {
 
     /// Copies chunks up to the table's end. The cursor stays before the last chunk.
     async fn walk(&self, stored: &mut StoredJob, size: ChunkSize) -> Result<(), CopyError> {
-        let Copier { book, chunks, .. } = self.copier;
+        let Copier { job_list, chunks, .. } = self.copier;
         let first = ChunkQuery { table: stored.job.table.clone(), after: stored.job.filled_to.clone(), size };
-        let (mut filled, mut due) = (fill(&book.direction, chunks, first), Instant::now());
+        let (mut filled, mut due) = (fill(&job_list.direction, chunks, first), Instant::now());
         while let Some(chunk) = filled.try_next().await? {
             stored.job.rows_filled += chunk.read;
             stored.job.compares |= chunk.in_doubt > 0;
-            book.record_progress(stored, chunk.read);
+            job_list.record_progress(stored, chunk.read);
             let Some(next) = chunk.next else { break };
             stored.job.filled_to = Some(next);
             if Instant::now() >= due {

@@ -1,12 +1,12 @@
 //! Copies and compares a table without a primary key. Such a table is filled by a
-//! [reload](weft_core::copy::reload), which replaces all rows of the target, and it is reloaded again if a
+//! [reload](weft_core::apply::copy::reload), which replaces all rows of the target, and it is reloaded again if a
 //! comparison finds that it differs.
 
 use tokio::time::Instant;
-use weft_core::copy::chunk::ChunkSize;
-use weft_core::copy::deletes::DeletedBy;
-use weft_core::copy::job::StoredJob;
-use weft_core::unverified::{Doubt, DoubtCause};
+use weft_core::apply::copy::chunk::ChunkSize;
+use weft_core::apply::copy::deletes::DeletedBy;
+use weft_core::apply::copy::job::StoredJob;
+use weft_core::common::unverified::{Doubt, DoubtCause};
 
 use super::{Copier, CopyPass, in_time};
 use crate::node::fill::{ChunkQuery, CopyError, reload};
@@ -18,7 +18,7 @@ impl CopyPass<'_> {
         mut stored: StoredJob,
         size: ChunkSize,
     ) -> Result<StoredJob, CopyError> {
-        let Copier { book, comparisons, snapshots, .. } = self.copier;
+        let Copier { job_list, comparisons, snapshots, .. } = self.copier;
         let context = self.copier.context(&stored.job.table);
         let pair = self.copier.plans.inspect(std::slice::from_ref(&stored.job.table)).await?.pop();
         let pair = pair.ok_or(CopyError::Dropped)?;
@@ -29,19 +29,19 @@ impl CopyPass<'_> {
         // It is stored as a job that compares, in case it is interrupted and the table gets a key meanwhile.
         (stored.job.filled_to, stored.job.rows_filled) = (None, 0);
         self.save(&stored).await?;
-        book.record_progress(&stored, 0);
+        job_list.record_progress(&stored, 0);
         let (began, first) =
             (Instant::now(), ChunkQuery { table: stored.job.table.clone(), after: None, size });
         let count = |rows: u64| {
             stored.job.rows_filled += rows;
-            book.record_progress(&stored, rows);
+            job_list.record_progress(&stored, rows);
         };
-        reload(&book.direction, snapshots, first, count).await?;
+        reload(&job_list.direction, snapshots, first, count).await?;
         // The changes of a reload do not cascade, and its table misses the cascades that run meanwhile.
-        let below = book.direction.target().cascades().descendants(&stored.job.into);
+        let below = job_list.direction.target().cascades().descendants(&stored.job.into);
         if !below.is_empty() {
             let doubt = Doubt::of(DoubtCause::CascadesUncertain, below);
-            in_time(book.direction.target().mark_unverified(&doubt)).await?;
+            in_time(job_list.direction.target().mark_unverified(&doubt)).await?;
         }
         if context.after_reload(&mut stored.job, &pair) {
             comparisons.report_equal(&stored.job.table, began.elapsed()).await;
@@ -51,7 +51,7 @@ impl CopyPass<'_> {
 
     /// Compares the target with the source. Other instances are left to their own copies.
     pub(super) async fn compare_keyless(&self, mut stored: StoredJob) -> Result<StoredJob, CopyError> {
-        let Copier { book, comparisons, .. } = self.copier;
+        let Copier { job_list, comparisons, .. } = self.copier;
         // Equal tables prove nothing before the directions have started.
         comparisons.pass_barrier(&stored.job.table).await?;
         let (rows, is_equal) = comparisons.compare_keyless(&stored.job.table).await?;
@@ -61,7 +61,7 @@ impl CopyPass<'_> {
         }
         self.copier.context(&stored.job.table).reload_again(&mut stored.job).map_err(CopyError::Waits)?;
         self.save(&stored).await?;
-        book.record_progress(&stored, 0);
+        job_list.record_progress(&stored, 0);
         Err(CopyError::Waits(
             "the table has no primary key and differs, so all its rows will be copied".to_owned(),
         ))

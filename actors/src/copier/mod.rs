@@ -1,15 +1,15 @@
 //! Copies the existing rows of tables for one direction (an initial load). The copier runs its jobs in
 //! passes. Each pass opens one session at the target and starts from the jobs stored there, so that any other
-//! node can take over. The decisions are made in [`weft_core::copy`].
+//! node can take over. The decisions are made in [`weft_core::apply::copy`].
 //!
 //! | Module | Contents |
 //! |---|---|
 //! | `ports` | What the copier needs from its node. |
 //! | `sites` | The requests to the nodes that serve the instances. |
 //! | `report` | The JSON of `/v1/copies`. |
-//! | `book` | The jobs of the direction, and their progress. |
-//! | `follow` | Restarts the jobs whose tables were renamed, truncated or dropped. |
-//! | `guard` | Makes a job wait for approval if it would delete many rows. |
+//! | `job_list` | The jobs of the direction, and their progress. |
+//! | `table_moves` | Restarts the jobs whose tables were renamed, truncated or dropped. |
+//! | `delete_guard` | Makes a job wait for approval if it would delete many rows. |
 //! | `prepare` | Creates the tables, and resumes the channel after a gap. |
 //! | `objects` | Creates views, triggers, routines and events. |
 //! | `fill` | Copies the rows. |
@@ -17,18 +17,18 @@
 //! | `cascades` | Orders and repeats the comparisons of tables with cascading foreign keys. |
 //! | `keyless` | Copies and compares a table without a key. |
 
-pub mod book;
 mod cascades;
 mod compare;
+mod delete_guard;
 mod fill;
-mod follow;
-mod guard;
+pub mod job_list;
 mod keyless;
 mod objects;
 pub mod ports;
 mod prepare;
 pub mod report;
 pub mod sites;
+mod table_moves;
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -37,13 +37,13 @@ use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
-use weft_core::copy::job::{CopyStep, StoredJob};
-use weft_core::copy::safety::CopyContext;
-use weft_core::tables::TableName;
+use weft_core::apply::copy::job::{CopyStep, StoredJob};
+use weft_core::apply::copy::safety::CopyContext;
+use weft_core::common::tables::TableName;
 
-use crate::caught::caught;
 use crate::node::fill::{ChunkSource, CopyError};
-use book::CopyBook;
+use crate::panics::catch_panic;
+use job_list::CopyJobList;
 use ports::{CopyComparisons, CopyPlans, CopySession, CopyTarget, CopyTopology};
 use sites::CopySites;
 
@@ -60,7 +60,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 #[derive(Clone, Copy)]
 pub struct Copier<'a> {
     pub route: &'a dyn CopyTopology,
-    pub book: &'a CopyBook,
+    pub job_list: &'a CopyJobList,
     pub sites: &'a dyn CopySites,
     pub plans: &'a dyn CopyPlans,
     pub comparisons: &'a dyn CopyComparisons,
@@ -76,9 +76,9 @@ struct CopyPass<'a> {
 }
 
 /// Clears the job list when the copier ends, for whatever reason.
-struct OpenBook<'a>(&'a CopyBook);
+struct ClearOnDrop<'a>(&'a CopyJobList);
 
-impl Drop for OpenBook<'_> {
+impl Drop for ClearOnDrop<'_> {
     fn drop(&mut self) {
         self.0.close();
     }
@@ -87,17 +87,17 @@ impl Drop for OpenBook<'_> {
 impl Copier<'_> {
     /// Run it while this node applies the direction, and drop it afterwards.
     pub async fn run(self) -> Infallible {
-        let _open = OpenBook(self.book);
+        let _open = ClearOnDrop(self.job_list);
         let showing = async {
             loop {
-                self.book.show();
+                self.job_list.show();
                 sleep(SHOW_EVERY).await;
             }
         };
         let working = async {
             loop {
                 tokio::select! {
-                    () = self.book.ordered.notified() => {}
+                    () = self.job_list.ordered.notified() => {}
                     () = self.pass_and_rest().boxed() => {}
                 }
             }
@@ -109,30 +109,30 @@ impl Copier<'_> {
     }
 
     async fn pass_and_rest(self) {
-        let (book, signals) = (self.book, &self.book.direction.copy);
+        let (job_list, signals) = (self.job_list, &self.job_list.direction.copy);
         let broke = |why| {
             CopyError::Interrupted(format!(
                 "the copy failed with an internal error: {why}; please report this bug"
             ))
         };
-        let ended = caught(self.pass().boxed()).await.unwrap_or_else(|why| Err(broke(why)));
-        book.signal_stale(self.route);
-        book.interrupted(ended.as_ref().err().map(CopyError::to_string));
-        book.show();
-        let pause = if book.has_work() { AGAIN_AFTER } else { 10 * AGAIN_AFTER };
+        let ended = catch_panic(self.pass().boxed()).await.unwrap_or_else(|why| Err(broke(why)));
+        job_list.signal_stale(self.route);
+        job_list.interrupted(ended.as_ref().err().map(CopyError::to_string));
+        job_list.show();
+        let pause = if job_list.has_work() { AGAIN_AFTER } else { 10 * AGAIN_AFTER };
         tokio::select! {
             () = signals.recovered.notified() => {}
-            () = sleep(pause), if book.has_work() || ended.is_err() || !book.unfinished().is_empty() => {}
+            () = sleep(pause), if job_list.has_work() || ended.is_err() || !job_list.unfinished().is_empty() => {}
         }
     }
 
     async fn pass(self) -> Result<(), CopyError> {
-        let (Copier { route, book, .. }, signals) = (self, &self.book.direction.copy);
+        let (Copier { route, job_list, .. }, signals) = (self, &self.job_list.direction.copy);
         let mut session = in_time(self.target.open_session()).await?;
-        let planned = in_time(book.load(route, &mut *session)).await?;
+        let planned = in_time(job_list.load(route, &mut *session)).await?;
         if let Some(contents) = route.start_contents().filter(|contents| *contents != planned) {
             let jobs = self.plans.plan_start(planned).await?;
-            return in_time(book.order(route, &mut *session, jobs, Some(&contents))).await;
+            return in_time(job_list.order(route, &mut *session, jobs, Some(&contents))).await;
         }
         let pass = CopyPass { copier: self, session: Mutex::new(session) };
         let followed = pass.follow().boxed().await;
@@ -141,9 +141,9 @@ impl Copier<'_> {
         }
         let statement_settled = pass.next_statement_settled();
         pass.prepare().boxed().await?;
-        book.signal_stale(route);
+        job_list.signal_stale(route);
         signals.is_unplanned.set(false);
-        book.direction.wake();
+        job_list.direction.wake();
         // The error is raised only now, so that changes are applied even if the source cannot report its
         // statements.
         followed?;
@@ -152,7 +152,7 @@ impl Copier<'_> {
         }
         pass.objects().boxed().await?;
         let rows = async {
-            signals.is_filling.set(!book.due(CopyStep::Fill).is_empty());
+            signals.is_filling.set(!job_list.due(CopyStep::Fill).is_empty());
             pass.fill().boxed().await?;
             signals.is_filling.set(false);
             pass.each(CopyStep::Compare, |stored| pass.compare_in_order(stored).boxed()).await
@@ -191,7 +191,11 @@ impl CopyPass<'_> {
                 self.settle(stored, taken, (TABLE_AGAIN_AFTER + spent).min(TABLE_AGAIN_MAX)).await
             }
         };
-        stream::iter(self.copier.book.due(step)).map(one).buffer_unordered(TABLES_AT_ONCE).try_collect().await
+        stream::iter(self.copier.job_list.due(step))
+            .map(one)
+            .buffer_unordered(TABLES_AT_ONCE)
+            .try_collect()
+            .await
     }
 
     /// Stores that the job has completed its step, or records why it has not.
@@ -217,13 +221,13 @@ impl CopyPass<'_> {
                 (stored.job.is_stopped, stored.job.is_dropped) = (true, true);
             }
             Err(CopyError::Waits(why)) => {
-                self.copier.book.waits(&stored.job.table, why, pause);
+                self.copier.job_list.waits(&stored.job.table, why, pause);
                 return Ok(());
             }
             Err(interrupted) => return Err(interrupted),
         }
         self.save(&stored).await?;
-        self.copier.book.record_progress(&stored, 0);
+        self.copier.job_list.record_progress(&stored, 0);
         if !stored.job.is_open() {
             let (direction, job) = (self.copier.route.name(), &stored.job);
             tracing::info!(%direction, table = %job.table, dropped = job.is_stopped, "the copy of a table has ended");

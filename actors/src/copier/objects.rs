@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 
 use tokio::time::Instant;
-use weft_core::copy::job::TableJob;
-use weft_core::tables::TableName;
-use weft_core::words::counted;
+use weft_core::apply::copy::job::TableJob;
+use weft_core::common::phrases::counted;
+use weft_core::common::tables::TableName;
 
 use super::sites::DirectionRequest;
 use super::{Copier, CopyPass, TABLE_AGAIN_AFTER, TABLE_AGAIN_MAX};
@@ -17,7 +17,7 @@ const REST_TIMES: u32 = 5;
 
 impl CopyPass<'_> {
     pub(super) async fn objects(&self) -> Result<(), CopyError> {
-        for stored in self.copier.book.due_objects() {
+        for stored in self.copier.job_list.due_objects() {
             let began = Instant::now();
             let copied = self.copy_objects(&stored.job.table).await;
             let pause = (TABLE_AGAIN_AFTER + began.elapsed() * REST_TIMES).min(TABLE_AGAIN_MAX);
@@ -29,10 +29,10 @@ impl CopyPass<'_> {
     }
 
     async fn copy_objects(&self, queue: &TableName) -> Result<(), CopyError> {
-        let Copier { route, book, sites, .. } = self.copier;
+        let Copier { route, job_list, sites, .. } = self.copier;
         let unfinished: BTreeSet<TableName> =
-            book.unfinished().into_iter().map(|stored| stored.job.table).collect();
-        let copied = book.direction.copy_objects(queue, &unfinished).await?;
+            job_list.unfinished().into_iter().map(|stored| stored.job.table).collect();
+        let copied = job_list.direction.copy_objects(queue, &unfinished).await?;
         // What a copy creates is not relayed, so the instances that replicate from the target copy it in turn.
         if copied.created > 0 || copied.waiting.is_empty() {
             for next in route.downstream(queue) {

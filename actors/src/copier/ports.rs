@@ -5,21 +5,21 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use weft_core::copy::chunk::ChunkSize;
-use weft_core::copy::deletes::{DeletedBy, SurplusRows};
-use weft_core::copy::job::{CopyTerms, StoredJob, StoredJobs, TableJob};
-use weft_core::copy::moves::TableMoves;
-use weft_core::copy::pair::TablePair;
-use weft_core::filter::transform::Transforms;
-use weft_core::instance::DirectionName;
-use weft_core::scn::Scn;
-use weft_core::tables::{NameCase, TableFilter, TableName};
-use weft_core::time::Micros;
-use weft_core::verify::SurveyCursor;
+use weft_core::apply::copy::chunk::ChunkSize;
+use weft_core::apply::copy::deletes::{DeletedBy, SurplusRows};
+use weft_core::apply::copy::job::{CopyConditions, StoredJob, StoredJobs, TableJob};
+use weft_core::apply::copy::moves::TableMoves;
+use weft_core::apply::copy::pair::TablePair;
+use weft_core::apply::verify::ComparisonCursor;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::{NameCase, TableFilter, TableName};
+use weft_core::common::time::Micros;
+use weft_core::transport::filter::transform::Transforms;
 
-use crate::board::Board;
 use crate::node::fill::CopyError;
 use crate::ports::TargetError;
+use crate::shared_cell::SharedCell;
 
 pub type CopyFuture<'a, T> = BoxFuture<'a, Result<T, CopyError>>;
 pub type SessionFuture<'a, T> = BoxFuture<'a, Result<T, TargetError>>;
@@ -40,7 +40,7 @@ pub trait CopyTopology: Send + Sync {
     fn target_of(&self, table: &TableName) -> TableName;
     /// Whether an operator means the table by this name, which may be that of either end.
     fn is_called(&self, table: &TableName, name: &str) -> bool;
-    fn terms(&self, table: &TableName) -> CopyTerms;
+    fn terms(&self, table: &TableName) -> CopyConditions;
     /// Whether the target gets the table only from this source, and passes it on to no other instance.
     fn is_only_way(&self, table: &TableName) -> bool;
     /// The directions into the source whose changes of the table this direction passes on.
@@ -125,7 +125,7 @@ pub trait CopyComparisons: Send + Sync {
         &'a self,
         table: &'a TableName,
         ranks: Vec<usize>,
-        progress: Board<RepairProgress>,
+        progress: SharedCell<RepairProgress>,
     ) -> CopyFuture<'a, Box<dyn TableRepair + 'a>>;
 }
 
@@ -150,8 +150,8 @@ pub trait TableRepair: Send {
     /// A column that an instance which takes writes lacks, and the name of that instance.
     fn missing_column(&self) -> Option<(&str, &str)>;
     /// Resets a cursor to the first row, unless it was stored by a comparison of the same kind.
-    fn adapt(&self, cursor: &mut SurveyCursor);
+    fn adapt(&self, cursor: &mut ComparisonCursor);
     /// Repairs the rows after the cursor for some seconds, and advances the cursor. Returns how many of the table's rows
     /// are done, or None if the cursor was already at the end.
-    fn next_stretch<'a>(&'a mut self, cursor: &'a mut SurveyCursor) -> CopyFuture<'a, Option<u64>>;
+    fn next_stretch<'a>(&'a mut self, cursor: &'a mut ComparisonCursor) -> CopyFuture<'a, Option<u64>>;
 }

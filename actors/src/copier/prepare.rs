@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use weft_core::copy::job::{CopyStep, StoredJob};
-use weft_core::copy::pair::TablePair;
-use weft_core::copy::safety::TargetPreparation;
-use weft_core::instance::DirectionName;
-use weft_core::scn::Scn;
+use weft_core::apply::copy::job::{CopyStep, StoredJob};
+use weft_core::apply::copy::pair::TablePair;
+use weft_core::apply::copy::safety::TargetPreparation;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::scn::Scn;
 
 use super::sites::{CopyRequest, DirectionRequest, INSPECTED_AT_ONCE};
 use super::{Copier, CopyPass, TABLE_AGAIN_AFTER, in_time};
@@ -18,7 +18,7 @@ const REACH_EVERY: Duration = Duration::from_secs(1);
 
 impl CopyPass<'_> {
     pub(super) async fn prepare(&self) -> Result<(), CopyError> {
-        for some in self.copier.book.due(CopyStep::Prepare).chunks(INSPECTED_AT_ONCE) {
+        for some in self.copier.job_list.due(CopyStep::Prepare).chunks(INSPECTED_AT_ONCE) {
             let mut ready = Vec::new();
             for stored in some {
                 match self.require_statement_settled(&stored.job) {
@@ -51,7 +51,7 @@ impl CopyPass<'_> {
             TargetPreparation::Create { statement } => session.create(into, &statement, collation).await?,
             TargetPreparation::Keep { count_from: Some(next) } => {
                 if let Err(error) = session.count_from(into, next).await {
-                    tracing::warn!(table = %into, instance = %self.copier.book.direction.to, %error, "cannot raise the table's AUTO_INCREMENT counter; do not insert into the table at \
+                    tracing::warn!(table = %into, instance = %self.copier.job_list.direction.to, %error, "cannot raise the table's AUTO_INCREMENT counter; do not insert into the table at \
                          this instance until it has been copied");
                 }
             }
@@ -62,8 +62,8 @@ impl CopyPass<'_> {
 
     /// Makes each direction of the channel that is stopped at a gap resume from now. Returns false if no job needed that.
     pub(super) async fn bridge(&self) -> Result<bool, CopyError> {
-        let Copier { route, book, sites, .. } = self.copier;
-        let due = book.due(CopyStep::Bridge);
+        let Copier { route, job_list, sites, .. } = self.copier;
+        let due = job_list.due(CopyStep::Bridge);
         if due.is_empty() {
             return Ok(false);
         }

@@ -4,9 +4,9 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use weft_core::copy::deletes::SurplusRows;
-use weft_core::tables::STORED_OBJECTS;
-use weft_core::words::{counted, time_left};
+use weft_core::apply::copy::deletes::SurplusRows;
+use weft_core::common::phrases::{counted, time_left};
+use weft_core::common::tables::STORED_OBJECTS;
 
 /// A request for a copy. Instances are given by their full names.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]

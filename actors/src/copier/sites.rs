@@ -4,11 +4,11 @@ use futures::future::BoxFuture;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use weft_core::copy::job::TableJob;
-use weft_core::ddl::objects::definition::ObjectQuestion;
-use weft_core::instance::DirectionName;
-use weft_core::scn::Scn;
-use weft_core::tables::{TableFilter, TableName};
+use weft_core::apply::copy::job::TableJob;
+use weft_core::capture::ddl::objects::definition::ObjectRequest;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::{TableFilter, TableName};
 
 use crate::node::fill::CopyError;
 
@@ -37,8 +37,8 @@ pub enum CopyRequest {
     /// `Option<TableMoves>`: the instance's renames, truncations and drops after this SCN. Without an SCN,
     /// the reply has only the current position. It is `None` if capture is stopped at a gap.
     Moves(Option<Scn>),
-    /// `ObjectLook`.
-    Objects(ObjectQuestion),
+    /// `ObjectListing`.
+    Objects(ObjectRequest),
     /// `Vec<DirectionCopy>`: the copies of the directions into the instance.
     List,
     /// A request about one direction into the instance.

@@ -3,12 +3,12 @@
 mod commands;
 mod copies;
 mod gate;
+mod held_queues;
 mod limits;
 mod repeats;
-mod showing;
-mod sides;
-mod standing;
-mod statement;
+mod running_phase;
+mod status_updates;
+mod stopping_ddl;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,25 +16,25 @@ use std::time::Duration;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, RpcReplyPort, SupervisionEvent};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use weft_core::hold::fuse::Fuse;
-use weft_core::hold::line::SideLines;
-use weft_core::scn::Scn;
-use weft_core::stop::{Reason, Stop, StopKind};
-use weft_core::transaction::Ddl;
+use weft_core::apply::hold::delete_guard::Fuse;
+use weft_core::apply::hold::queue::HeldQueues;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::{Reason, Stop, StopKind};
+use weft_core::common::transaction::Ddl;
 
 use super::args::DirectionArgs;
 use super::message::{DirectionMessage, Incarnation};
-use super::recovery::{self, Ready, RecoveryContext, RecoveryError};
+use super::recovery::{self, RecoveredStart, RecoveryContext, RecoveryError};
 use super::run::Run;
-use crate::caught::caught;
-use crate::pace::Backoff;
+use crate::applier::progress::Broken;
+use crate::direction_report::status::DirectionStatus;
+use crate::direction_report::status::Phase;
+use crate::panics::catch_panic;
 use crate::ports::{Target, TargetError};
 use crate::pulled::Pulled;
-use crate::report::status::DirectionStatus;
-use crate::report::status::Phase;
-use crate::sink::progress::Broken;
 use crate::task;
-use sides::Sides;
+use crate::timing::Backoff;
+use held_queues::HeldActors;
 
 /// The pause before a stopped direction retries.
 const RETRY: Duration = Duration::from_secs(3);
@@ -47,7 +47,7 @@ pub struct Direction;
 pub struct DirectionState {
     pub(super) args: Arc<DirectionArgs>,
     pub(super) incarnation: Incarnation,
-    pub(super) life: Life,
+    pub(super) run_state: RunState,
     /// The change that the direction last stopped at, until the watermark has passed it.
     pub(super) stopped_at: Option<Stop>,
     /// The last statement that could have stopped the direction, and its SCN.
@@ -68,9 +68,9 @@ pub struct DirectionState {
     /// The mass-delete guard, which is kept here between two incarnations.
     fuse: Option<Fuse>,
     /// The held-table queues, as the last recovery found them.
-    lines: SideLines,
+    lines: HeldQueues,
     /// The actors of the held-table queues. Only the main queue has any.
-    sides: Sides,
+    held_actors: HeldActors,
     /// A queue is being split off or joined, and the recovery after that has not finished.
     is_regrouping: bool,
     /// For a held-table queue: the change at which it last waited, and since when.
@@ -79,7 +79,7 @@ pub struct DirectionState {
     shards: u16,
 }
 
-pub(super) enum Life {
+pub(super) enum RunState {
     /// Nothing runs, because the direction is paused, stopped or not started.
     Resting,
     /// The task ends with the incarnation, or a former owner could fence off the new one.
@@ -102,23 +102,23 @@ impl Actor for Direction {
         myself.cast(DirectionMessage::Begin)?;
         myself.send_interval(TICK, || DirectionMessage::Tick);
         let now = args.clock.now();
-        args.board.update(|status| status.watermark_moved = now);
+        args.status_cell.update(|status| status.watermark_moved = now);
         let paused = *args.paused.borrow();
         // The reason why the previous actor crashed is shown until this one makes progress.
-        let DirectionStatus { phase, reason, stopped_at: scn, .. } = args.board.get();
+        let DirectionStatus { phase, reason, stopped_at: scn, .. } = args.status_cell.get();
         let reason = reason.filter(|_| phase == Phase::Stopped);
         let stopped_at = reason.map(|reason| Stop { scn, reason, kind: StopKind::Broken });
         Ok(DirectionState {
             before: None,
             fuse: args.holding.as_ref().and_then(|holding| holding.fuse).map(Fuse::new),
-            lines: SideLines::default(),
-            sides: Sides::default(),
+            lines: HeldQueues::default(),
+            held_actors: HeldActors::default(),
             is_regrouping: false,
             waits_since: None,
-            shards: if args.side().is_some() { 1 } else { args.schedule.shards },
+            shards: if args.held_queue().is_some() { 1 } else { args.schedule.shards },
             args,
             incarnation: Incarnation(0),
-            life: Life::Resting,
+            run_state: RunState::Resting,
             stopped_at,
             last_statement: None,
             skips_through: Scn::ZERO,
@@ -142,7 +142,7 @@ impl Actor for Direction {
             DirectionMessage::Again(of) if of == state.incarnation => state.begin(&myself),
             DirectionMessage::Recovered(of, result) if of == state.incarnation => {
                 state.recovered(&myself, result).await?;
-                state.keep_sides(&myself).await?;
+                state.sync_queues(&myself).await?;
             }
             DirectionMessage::Pulled(of, pulled) if of == state.incarnation => state.pulled(&myself, pulled),
             DirectionMessage::Shard(of, report) if of == state.incarnation => state.shard(&myself, report),
@@ -159,12 +159,12 @@ impl Actor for Direction {
             }
             DirectionMessage::Joining(of) if of == state.incarnation => state.look_at_join(&myself),
             DirectionMessage::Retry(of) if of.is_none_or(|of| of == state.incarnation) => {
-                state.begin_anew(&myself)
+                state.restart(&myself)
             }
             DirectionMessage::OpenChunk(table, reply) => state.open_chunk(table, reply),
             DirectionMessage::OpenReload(table, size, reply) => state.open_reload(table, size, reply),
             DirectionMessage::Chunk(of, id, chunk) if of == state.incarnation => {
-                if let Life::Running(run) = &mut state.life {
+                if let RunState::Running(run) = &mut state.run_state {
                     run.chunks.windows.arrived(id, *chunk);
                 }
                 state.drive(&myself);
@@ -183,7 +183,7 @@ impl Actor for Direction {
             | DirectionMessage::Shard(..) => {}
             DirectionMessage::Wake => state.drive(&myself),
             DirectionMessage::Tick => {
-                state.keep_sides(&myself).await?;
+                state.sync_queues(&myself).await?;
                 state.tick(&myself);
             }
             DirectionMessage::Command(command, reply) => state.command(&myself, command, reply),
@@ -202,7 +202,7 @@ impl Actor for Direction {
         _: ActorRef<DirectionMessage>,
         state: &mut DirectionState,
     ) -> Result<(), ActorProcessingErr> {
-        if let Life::Running(run) = std::mem::replace(&mut state.life, Life::Resting) {
+        if let RunState::Running(run) = std::mem::replace(&mut state.run_state, RunState::Resting) {
             run.end();
         }
         Ok(())
@@ -228,7 +228,7 @@ impl DirectionState {
     }
 
     fn begin(&mut self, myself: &ActorRef<DirectionMessage>) {
-        if self.is_to_rest() || !matches!(self.life, Life::Resting) {
+        if self.is_to_rest() || !matches!(self.run_state, RunState::Resting) {
             return;
         }
         self.incarnation.0 += 1;
@@ -236,8 +236,11 @@ impl DirectionState {
         let context = RecoveryContext {
             target: self.args.target.clone(),
             target_name: self.args.target_name.clone(),
-            channel: self.args.side().map_or_else(|| self.args.channel.clone(), |side| side.id.to_string()),
-            is_side: self.args.side().is_some(),
+            channel: self
+                .args
+                .held_queue()
+                .map_or_else(|| self.args.channel.clone(), |held_queue| held_queue.id.to_string()),
+            is_held_queue: self.args.held_queue().is_some(),
             source_name: self.args.source.clone(),
             shards: self.shards,
             ledger: self.args.ledger.clone(),
@@ -251,19 +254,19 @@ impl DirectionState {
         task::spawn_in(&mut recovering, async move {
             let taking_over = async {
                 let ready = recovery::take_over(&context, owned_once, args.pulls.clone()).await?;
-                sides::with_foreign_keys(&args, ready).await
+                held_queues::with_foreign_keys(&args, ready).await
             };
-            let taken_over = caught(taking_over).await;
+            let taken_over = catch_panic(taking_over).await;
             let result = taken_over.unwrap_or_else(|panicked| Err(panicked.into()));
             let _ = myself.cast(DirectionMessage::Recovered(incarnation, result));
         });
-        self.life = Life::Recovering { _taking_over: recovering };
+        self.run_state = RunState::Recovering { _taking_over: recovering };
     }
 
     async fn recovered(
         &mut self,
         myself: &ActorRef<DirectionMessage>,
-        result: Result<Ready, RecoveryError>,
+        result: Result<RecoveredStart, RecoveryError>,
     ) -> Result<(), ActorProcessingErr> {
         let direction = self.args.direction();
         self.owned_once |=
@@ -274,11 +277,11 @@ impl DirectionState {
         match result {
             Ok(ready) => {
                 (self.waiting, self.is_regrouping, self.lines) = (None, false, ready.lines.clone());
-                self.sides.ties = ready.foreign_keys.ties(&ready.lines);
+                self.held_actors.ties = ready.foreign_keys.ties(&ready.lines);
                 self.show_recovery(ready.server_id);
                 let watermark = ready.start.watermark.scn;
                 match self.stopped_at.as_ref().filter(|stop| shows_later(stop)) {
-                    _ if self.args.side().is_some() => {}
+                    _ if self.args.held_queue().is_some() => {}
                     // The change is retried every few seconds, so only its success is logged as info.
                     Some(_) => {
                         tracing::debug!(direction, %watermark, "retrying the change")
@@ -287,14 +290,14 @@ impl DirectionState {
                         tracing::info!(direction, epoch = ready.epoch.0, %watermark, "fetching changes")
                     }
                 }
-                if self.args.side().is_none() {
+                if self.args.held_queue().is_none() {
                     self.args.metrics.recovered();
                 }
                 let broke = |stop: &Stop| stop.kind == StopKind::Broken && stop.scn.is_none();
                 let finds_broken = self.stopped_at.as_ref().is_some_and(broke);
                 let (known, decided) = ((finds_broken, self.fuse.take()), self.repeats.decided.clone());
                 let run = Run::start(myself, &self.args, self.incarnation, ready, known, decided).await?;
-                self.life = Life::Running(Box::new(run));
+                self.run_state = RunState::Running(Box::new(run));
                 self.limit_intake();
                 self.show();
             }
@@ -321,7 +324,7 @@ impl DirectionState {
     fn pulled(&mut self, myself: &ActorRef<DirectionMessage>, pulled: Vec<Pulled>) {
         self.limit_intake();
         self.hear_reports(&pulled);
-        let Life::Running(run) = &mut self.life else { return };
+        let RunState::Running(run) = &mut self.run_state else { return };
         if let Some(stop) = run.pulled(pulled, self.args.clock.now()) {
             return self.stop(myself, stop);
         }
@@ -335,20 +338,20 @@ impl DirectionState {
         self.drive(myself);
     }
 
-    fn shard(&mut self, myself: &ActorRef<DirectionMessage>, report: crate::sink::shard::FromShard) {
-        let Life::Running(run) = &mut self.life else { return };
+    fn shard(&mut self, myself: &ActorRef<DirectionMessage>, report: crate::applier::shard::FromShard) {
+        let RunState::Running(run) = &mut self.run_state else { return };
         match run.shard(report) {
             Ok(applied) => {
                 self.count(applied);
                 self.forget_stop();
                 self.drive(myself);
             }
-            Err((stop, tables)) => self.does_not_go(myself, stop, tables),
+            Err((stop, tables)) => self.handle_rejection(myself, stop, tables),
         }
     }
 
     fn shard_died(&mut self, myself: &ActorRef<DirectionMessage>, who: ActorId, error: &str) {
-        let Life::Running(run) = &self.life else { return };
+        let RunState::Running(run) = &self.run_state else { return };
         let Some(broken) = run.died(who) else { return };
         tracing::error!(direction = self.args.direction(), error, "a shard crashed");
         let (scn, whole) = match broken {
@@ -361,7 +364,7 @@ impl DirectionState {
     }
 
     fn pull_ended(&mut self, myself: &ActorRef<DirectionMessage>) {
-        let Life::Running(run) = &self.life else { return };
+        let RunState::Running(run) = &self.run_state else { return };
         let ended = || Reason::internal("fetching changes from the source", "the task ended unexpectedly");
         let reason = run.trouble().map_or_else(ended, |last| last.reason.clone());
         self.stop(myself, Stop { scn: None, reason, kind: StopKind::Broken });
@@ -369,7 +372,7 @@ impl DirectionState {
 
     /// Clears the reason of the last stop, once this incarnation shows that its cause is gone.
     fn forget_stop(&mut self) {
-        let Life::Running(run) = &self.life else { return };
+        let RunState::Running(run) = &self.run_state else { return };
         if self.stopped_at.as_ref().is_some_and(|stop| !shows_later(stop) && run.is_past(stop.kind)) {
             self.stopped_at = None;
             self.show();
@@ -378,17 +381,17 @@ impl DirectionState {
 
     pub(super) fn drive(&mut self, myself: &ActorRef<DirectionMessage>) {
         self.limit_intake();
-        let Life::Running(run) = &mut self.life else { return };
+        let RunState::Running(run) = &mut self.run_state else { return };
         let now = self.args.clock.now();
         if let Some(stop) = run.admit(now) {
             return self.stop(myself, stop);
         }
         // This comes first, so that no progress report claims less than the target has.
         let bounds = Some((run.watermark(), run.reached()));
-        self.args.board.update(|status| status.extent.bounds = bounds);
+        self.args.status_cell.update(|status| status.extent.bounds = bounds);
         run.drive(now);
         let watermark = run.watermark();
-        self.sides.let_up_to(watermark);
+        self.held_actors.let_up_to(watermark);
         if let Some((_, is_there)) = &mut self.before {
             *is_there |= run.is_at_its_end();
         }
@@ -409,7 +412,7 @@ impl DirectionState {
             self.show();
         }
         // This comes last, so that no reader sees the new watermark with an outdated reason.
-        self.args.board.update(|status| status.passed(watermark, now));
+        self.args.status_cell.update(|status| status.passed(watermark, now));
         self.look_at_statement(myself);
         self.look_at_gate(myself);
         self.look_at_repeat(myself);
@@ -450,7 +453,7 @@ impl DirectionState {
         self.rest();
         // The held-table queues now belong to the new owner too.
         if stop.kind == StopKind::Fenced {
-            self.lines = SideLines::default();
+            self.lines = HeldQueues::default();
         }
         self.stopped_at = Some(stop);
         self.show();
@@ -463,8 +466,8 @@ impl DirectionState {
     pub(super) fn rest(&mut self) {
         self.incarnation.0 += 1;
         self.is_regrouping = false;
-        self.sides.call_off_join();
-        if let Life::Running(run) = std::mem::replace(&mut self.life, Life::Resting) {
+        self.held_actors.call_off_join();
+        if let RunState::Running(run) = std::mem::replace(&mut self.run_state, RunState::Resting) {
             self.args.watermarks.save(&self.args.direction(), run.stored_watermark());
             self.fuse = run.end();
         }
@@ -472,14 +475,14 @@ impl DirectionState {
 
     fn rest_if_drained(&mut self) {
         let holding = self.is_to_rest();
-        let drained = match &self.life {
-            Life::Resting | Life::Recovering { .. } => true,
-            Life::Running(run) => run.is_drained(),
+        let drained = match &self.run_state {
+            RunState::Resting | RunState::Recovering { .. } => true,
+            RunState::Running(run) => run.is_drained(),
         };
         if !holding || !drained {
             return;
         }
-        if !matches!(self.life, Life::Resting) {
+        if !matches!(self.run_state, RunState::Resting) {
             self.rest();
         }
         self.show();

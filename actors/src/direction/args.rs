@@ -6,23 +6,23 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tokio::sync::watch;
-use weft_core::channel::schedule::ScheduleConfig;
-use weft_core::channel::throttle::RateLimit;
-use weft_core::filter::transform::Transforms;
-use weft_core::ledger::Ledger;
-use weft_core::mark::receipts::Receipts;
-use weft_core::scn::Scn;
-use weft_core::sink::apply::ApplyConfig;
-use weft_core::tables::TableName;
+use weft_core::apply::applier::batch::ApplyConfig;
+use weft_core::capture::ledger::Ledger;
+use weft_core::capture::mark::receipts::Receipts;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableName;
+use weft_core::transport::channel::schedule::ScheduleConfig;
+use weft_core::transport::channel::throttle::RateLimit;
+use weft_core::transport::filter::transform::Transforms;
 
 use super::chunks::CopySignals;
-use super::holding::{Holding, SideLink};
+use super::holding::{HeldQueueLink, Holding};
 use crate::binlog::ledger::SharedLedger;
-use crate::board::Board;
+use crate::direction_report::metrics::DirectionMetrics;
+use crate::direction_report::status::DirectionStatus;
 use crate::link::puller::PullHandle;
 use crate::ports::{Clock, Target, WatermarkStore};
-use crate::report::metrics::DirectionMetrics;
-use crate::report::status::DirectionStatus;
+use crate::shared_cell::SharedCell;
 use crate::trace::direction::DirectionTrace;
 
 /// Where a pull begins.
@@ -30,7 +30,7 @@ use crate::trace::direction::DirectionTrace;
 pub struct PullFrom {
     /// The pull starts after this SCN (exclusive). With `None`, it starts at the channel's stored start.
     pub after: Option<Scn>,
-    /// See [`weft_core::link::message::Pull::renews_to`].
+    /// See [`weft_core::transport::link::message::Pull::renews_to`].
     pub renews_to: Option<Scn>,
     /// See [`crate::link::puller::PullerConfig::receipts`].
     pub receipts: Option<Receipts>,
@@ -79,7 +79,7 @@ pub struct DirectionArgs {
     pub holding: Option<Holding>,
     pub watermarks: Arc<dyn WatermarkStore>,
     pub clock: Arc<dyn Clock>,
-    pub board: Board<DirectionStatus>,
+    pub status_cell: SharedCell<DirectionStatus>,
     pub metrics: DirectionMetrics,
     pub trace: DirectionTrace,
 }
@@ -96,8 +96,8 @@ impl DirectionArgs {
     }
 
     /// The link to the main queue, or `None` if this is the main queue.
-    pub(super) fn side(&self) -> Option<&SideLink> {
-        self.holding.as_ref()?.side.as_ref()
+    pub(super) fn held_queue(&self) -> Option<&HeldQueueLink> {
+        self.holding.as_ref()?.held_queue.as_ref()
     }
 
     /// The target's name of a table of the source.

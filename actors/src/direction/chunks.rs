@@ -1,38 +1,38 @@
-//! A direction's part in a table [copy](weft_core::copy). It schedules the copied chunks among the replicated
+//! A direction's part in a table [copy](weft_core::apply::copy). It schedules the copied chunks among the replicated
 //! changes, and reports the outcome of each chunk to the copier.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::{Notify, oneshot};
-use weft_core::cascade::CascadeGraph;
-use weft_core::channel::schedule::Scheduler;
-use weft_core::copy::window::ChunkWindows;
-use weft_core::delivery::{ChunkId, Unit};
-use weft_core::filter::transform::Transformer;
-use weft_core::scn::Scn;
-use weft_core::sink::apply::StaleTables;
-use weft_core::tables::TableName;
-use weft_core::transaction::Ddl;
+use weft_core::apply::applier::batch::StaleTables;
+use weft_core::apply::copy::window::ChunkWindows;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableName;
+use weft_core::common::transaction::Ddl;
+use weft_core::transport::cascade::CascadeGraph;
+use weft_core::transport::channel::schedule::Scheduler;
+use weft_core::transport::delivery::{ChunkId, Unit};
+use weft_core::transport::filter::transform::Transformer;
 
 use super::reloads::OpenReloads;
-use crate::board::Board;
+use crate::shared_cell::SharedCell;
 
 /// The state that a direction and its copier share. It lasts across the direction's incarnations.
 #[derive(Default)]
 pub struct CopySignals {
     /// While this is true nothing is applied, because it is not known yet which tables the target has and
     /// which are empty.
-    pub is_unplanned: Board<bool>,
+    pub is_unplanned: SharedCell<bool>,
     /// While this is true the target's ledger expires nothing, because a chunk may still contain a row that
     /// was deleted there.
-    pub is_filling: Board<bool>,
+    pub is_filling: SharedCell<bool>,
     /// The tables whose rows are evicted when a change needs one of their unique values.
-    pub stale: Board<StaleTables>,
+    pub stale: SharedCell<StaleTables>,
     /// The progress of the copy, or what it waits for. It is `None` if no copy is running.
-    pub standing: Board<Option<String>>,
+    pub current_status: SharedCell<Option<String>>,
     /// Describes the tables that a stopped copy has left incomplete, if there are any.
-    pub incomplete: Board<Option<String>>,
+    pub incomplete: SharedCell<Option<String>>,
     /// Notified after each recovery. The target may have lost its last commits, and with them the end of a
     /// copy.
     pub recovered: Notify,

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::args::DirectionArgs;
 use crate::ports::TargetError;

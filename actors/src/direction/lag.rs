@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use weft_core::scn::Scn;
-use weft_core::time::Micros;
+use weft_core::common::scn::Scn;
+use weft_core::common::time::Micros;
 
 /// The lag is the time from writing a heartbeat at the source until everything that was committed before it
 /// is applied at the target. The last measurement is valid until the next heartbeat. If heartbeats stop

@@ -4,22 +4,22 @@ use std::time::Duration;
 
 use ractor::RpcReplyPort;
 use tokio::sync::oneshot;
-use weft_core::channel::repeat_doubt::RepeatDecision;
-use weft_core::copy::chunk::ChunkSize;
-use weft_core::delivery::{ChunkId, Delivery};
-use weft_core::hold::line::LineId;
-use weft_core::hold::waiting::WayOut;
-use weft_core::scn::Scn;
-use weft_core::stop::Stop;
-use weft_core::tables::TableName;
+use weft_core::apply::copy::chunk::ChunkSize;
+use weft_core::apply::hold::queue::QueueId;
+use weft_core::apply::hold::release::WayOut;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::Stop;
+use weft_core::common::tables::TableName;
+use weft_core::transport::channel::repeat_doubt::RepeatDecision;
+use weft_core::transport::delivery::{ChunkId, Delivery};
 
 use super::reloads::ReloadPort;
+use crate::applier::shard::FromShard;
 use crate::direction::chunks::ChunkOutcome;
-use crate::direction::holding::Finding;
-use crate::direction::recovery::{Ready, RecoveryError};
+use crate::direction::holding::GateOutcome;
+use crate::direction::recovery::{RecoveredStart, RecoveryError};
 use crate::ports::TargetError;
 use crate::pulled::Pulled;
-use crate::sink::shard::FromShard;
 
 /// Numbers the recoveries of a direction. A message from an earlier incarnation is dropped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,7 +32,7 @@ pub enum DirectionMessage {
     /// From its own timer: recover and run, unless another incarnation has started since the stop.
     Again(Incarnation),
     /// From the recovery task: its result.
-    Recovered(Incarnation, Result<Ready, RecoveryError>),
+    Recovered(Incarnation, Result<RecoveredStart, RecoveryError>),
     /// From the pull. The direction's credit limits how much is queued.
     Pulled(Incarnation, Vec<Pulled>),
     /// From the pull: it has ended, which only a panic causes.
@@ -42,9 +42,9 @@ pub enum DirectionMessage {
     /// From its own task: why the current statement stops the direction, or `None` if it is skipped.
     Judged(Incarnation, Option<Stop>),
     /// From its own task: the result of examining the change at the gate, and how long that took.
-    Found(Incarnation, Finding, Duration),
+    Found(Incarnation, GateOutcome, Duration),
     /// From its own timer: the statement with this SCN may still be running. If so, this hold applies.
-    TakesLong(Incarnation, Scn, Finding),
+    TakesLong(Incarnation, Scn, GateOutcome),
     /// From its own task: the result of splitting off or joining a held-table queue.
     Regrouped(Incarnation, Result<(), TargetError>),
     /// From its own timer, while it waits for a held-table queue to catch up.
@@ -64,7 +64,7 @@ pub enum DirectionMessage {
     /// direction is running.
     OpenReload(TableName, ChunkSize, RpcReplyPort<ReloadPort>),
     /// From the operator: run these statements without holding them when the held-table queue reaches them.
-    PassStatements(LineId, Vec<Scn>, RpcReplyPort<Result<(), String>>),
+    PassStatements(QueueId, Vec<Scn>, RpcReplyPort<Result<(), String>>),
     /// From the operator, through the admin API.
     Command(Command, RpcReplyPort<Result<(), String>>),
     /// From its own task: the target has confirmed that the operator's rewind to this SCN is possible.

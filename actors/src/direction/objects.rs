@@ -1,4 +1,4 @@
-//! Copies the [stored objects](weft_core::ddl::objects) that the target lacks: views, triggers, routines and
+//! Copies the [stored objects](weft_core::capture::ddl::objects) that the target lacks: views, triggers, routines and
 //! events. Replicated statements on such objects use two of its functions too, to read the target's history
 //! and to check triggers.
 //!
@@ -7,25 +7,25 @@
 
 use std::collections::BTreeSet;
 
-use weft_core::binlog::settings::SessionSettings;
-use weft_core::ddl::history::PAIRED_WITHIN_US;
-use weft_core::ddl::objects::definition::{ObjectDefinition, ObjectLook, ObjectQuestion};
-use weft_core::ddl::objects::history::ObjectHistory;
-use weft_core::ddl::objects::scope::wanted_in;
-use weft_core::ddl::objects::signature::sign;
-use weft_core::ddl::objects::trigger::why_by_sql;
-use weft_core::ddl::origin::{OF_A_COPY, StatementId};
-use weft_core::instance::InstanceId;
-use weft_core::moment::Moment;
-use weft_core::scn::Scn;
-use weft_core::sink::merge::Merging;
-use weft_core::stop::StopCode;
-use weft_core::tables::{TableName, quote};
-use weft_core::time::Micros;
+use weft_core::apply::applier::merge::Merging;
+use weft_core::capture::binlog::settings::SessionSettings;
+use weft_core::capture::ddl::history::PAIRED_WITHIN_US;
+use weft_core::capture::ddl::objects::definition::{ObjectDefinition, ObjectListing, ObjectRequest};
+use weft_core::capture::ddl::objects::history::ObjectHistory;
+use weft_core::capture::ddl::objects::scope::wanted_in;
+use weft_core::capture::ddl::objects::signature::sign;
+use weft_core::capture::ddl::objects::trigger::why_by_sql;
+use weft_core::capture::ddl::origin::{OF_A_COPY, StatementId};
+use weft_core::common::instance::InstanceId;
+use weft_core::common::moment::Moment;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::StopCode;
+use weft_core::common::tables::{TableName, quote};
+use weft_core::common::time::Micros;
 
 use super::args::DirectionArgs;
 use super::fence::fence;
-use crate::binlog::when::committed_by;
+use crate::binlog::buffer_search::committed_by;
 use crate::ports::TargetError;
 use crate::ports::holding::{StatementEntry, StatementRefusal, StatementSession};
 
@@ -49,7 +49,7 @@ pub(super) fn history_of(args: &DirectionArgs, time: Micros) -> ObjectHistory {
 /// Why a trigger on this table must not be created at the target, as a sentence. See [`why_by_sql`].
 pub(super) fn fires_twice(
     args: &DirectionArgs,
-    [source, target]: [&ObjectLook; 2],
+    [source, target]: [&ObjectListing; 2],
     table: &TableName,
     is_altered_since: bool,
 ) -> Option<String> {
@@ -82,7 +82,7 @@ pub async fn copy(
     let tables = &holding.filter.tables;
     let objects = [tables.clone(), tables.in_lower_case()].map(|tables| wanted_in(&tables, &queue.schema));
     let objects = objects.into_iter().find(|objects| !objects.is_empty()).unwrap_or_default();
-    let mut question = ObjectQuestion { objects, ..ObjectQuestion::default() };
+    let mut question = ObjectRequest { objects, ..ObjectRequest::default() };
     let (source, target) = look(args, &mut *session, &question).await?;
     let missing = source.missing_at(&target, tables);
     if missing.is_empty() {
@@ -112,19 +112,19 @@ pub async fn copy(
 async fn look(
     args: &DirectionArgs,
     session: &mut dyn StatementSession,
-    question: &ObjectQuestion,
-) -> Result<(ObjectLook, ObjectLook), TargetError> {
+    question: &ObjectRequest,
+) -> Result<(ObjectListing, ObjectListing), TargetError> {
     let source =
         args.holding().source.objects(&args.source, question).await.map_err(TargetError::Unreachable)?;
-    Ok((source, session.objects(&ObjectQuestion { prints: false, ..question.clone() }).await?))
+    Ok((source, session.objects(&ObjectRequest { prints: false, ..question.clone() }).await?))
 }
 
 struct ObjectCopier<'a> {
     args: &'a DirectionArgs,
     session: Box<dyn StatementSession>,
-    source: &'a ObjectLook,
-    target: &'a ObjectLook,
-    question: &'a ObjectQuestion,
+    source: &'a ObjectListing,
+    target: &'a ObjectListing,
+    question: &'a ObjectRequest,
     unfinished: &'a BTreeSet<TableName>,
 }
 

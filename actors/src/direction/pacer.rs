@@ -6,14 +6,14 @@ use std::time::Duration;
 use ractor::ActorRef;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
-use weft_core::channel::throttle::RateLimit;
-use weft_core::sink::held_up::HeldUp;
-use weft_core::stop::{Reason, StopCode};
+use weft_core::apply::applier::delay_reason::ApplyDelay;
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::transport::channel::throttle::RateLimit;
 
 use super::args::DirectionArgs;
 use super::message::DirectionMessage;
-use crate::board::Board;
-use crate::caught::caught;
+use crate::panics::catch_panic;
+use crate::shared_cell::SharedCell;
 use crate::task;
 
 const WAKE_EVERY: Duration = Duration::from_millis(50);
@@ -23,7 +23,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 #[derive(Default)]
 pub(super) struct Pacer {
     /// The reason that names the lagging replica, if there is one.
-    lagging: Board<Option<Reason>>,
+    lagging: SharedCell<Option<Reason>>,
     tasks: JoinSet<()>,
 }
 
@@ -35,7 +35,7 @@ impl Pacer {
                 (args.target.clone(), args.target_name.clone(), pacer.lagging.clone());
             task::spawn_in(&mut pacer.tasks, async move {
                 loop {
-                    let reason = match caught(async { target.lagging_replica(lag_max).await }).await {
+                    let reason = match catch_panic(async { target.lagging_replica(lag_max).await }).await {
                         Ok(None) => None,
                         Ok(Some(address)) => Some(StopCode::Throttled.because(format!(
                             "replica {address} of {name} lags by more than replica_lag_max. The direction \
@@ -67,12 +67,12 @@ impl Pacer {
     }
 
     /// The reason to show while the throttle holds rows back.
-    pub fn held_up(&self) -> HeldUp {
+    pub fn held_up(&self) -> ApplyDelay {
         match self.lagging.get() {
-            Some(reason) => HeldUp { reason, stands: true },
-            None => HeldUp {
+            Some(reason) => ApplyDelay { reason, is_stalled: true },
+            None => ApplyDelay {
                 reason: StopCode::Throttled.because("changes are throttled by the channel's limit"),
-                stands: false,
+                is_stalled: false,
             },
         }
     }

@@ -6,17 +6,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use weft_core::channel::recovery::{ScheduleStart, StoredWatermark, start_after};
-use weft_core::channel::track::Watermark;
-use weft_core::hold::line::SideLines;
-use weft_core::hold::ties::ForeignKeyGraph;
-use weft_core::mark::{Epoch, ScnRange};
-use weft_core::scn::Scn;
-use weft_core::stop::{Reason, StopCode};
+use weft_core::apply::hold::queue::HeldQueues;
+use weft_core::apply::hold::ties::ForeignKeyGraph;
+use weft_core::capture::mark::{Epoch, ScnRange};
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::transport::channel::recovery::{ScheduleStart, StoredWatermark, start_after};
+use weft_core::transport::channel::watermark::Watermark;
 
 use super::args::{CheckStart, PullFrom, StartObstacle, StartPull};
 use crate::binlog::ledger::SharedLedger;
-use crate::caught::Panicked;
+use crate::panics::Panicked;
 use crate::ports::{Target, TargetError, WatermarkStore};
 use crate::pulled::Pulled;
 
@@ -25,7 +25,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The result of a recovery, from which the direction starts to run.
 #[derive(Debug)]
-pub struct Ready {
+pub struct RecoveredStart {
     pub epoch: Epoch,
     /// The id of the target's server.
     pub server_id: u32,
@@ -35,7 +35,7 @@ pub struct Ready {
     /// The ranges of SCNs that each shard has applied.
     pub runs: Vec<(u16, Vec<ScnRange>)>,
     pub shards: u16,
-    pub lines: SideLines,
+    pub lines: HeldQueues,
     /// The foreign keys around the held tables. Only the main queue reads them.
     pub foreign_keys: ForeignKeyGraph,
     /// The changes after the watermark that an operator skipped.
@@ -90,7 +90,7 @@ pub struct RecoveryContext {
     pub channel: String,
     /// This is a held-table queue. It gets its marks when it is created, so it has been joined if it has
     /// none.
-    pub is_side: bool,
+    pub is_held_queue: bool,
     pub source_name: String,
     pub shards: u16,
     /// The target's ledger, if the target is captured too. It reports the arrival of the probe.
@@ -106,7 +106,7 @@ pub struct RecoveryContext {
 ///
 /// # Errors
 /// As the variants of [`RecoveryError`] say.
-pub async fn recover(context: &RecoveryContext, start: Option<Scn>) -> Result<Ready, RecoveryError> {
+pub async fn recover(context: &RecoveryContext, start: Option<Scn>) -> Result<RecoveredStart, RecoveryError> {
     if let Some(ledger) = &context.ledger {
         ledger.forget_marks(&context.channel, &context.source_name);
     }
@@ -123,7 +123,7 @@ pub async fn recover(context: &RecoveryContext, start: Option<Scn>) -> Result<Re
     let gtids = start.gtids.clone();
     let stored = StoredWatermark { watermark, time, epoch: recovered.epoch, committed: Vec::new(), gtids };
     context.watermarks.save(&context.direction, stored);
-    let ready = Ready {
+    let ready = RecoveredStart {
         epoch: recovered.epoch,
         server_id: recovered.server_id,
         start,
@@ -145,7 +145,7 @@ pub async fn recover(context: &RecoveryContext, start: Option<Scn>) -> Result<Re
         };
         let came_back = tokio::select! {
             came_back = comes_back => came_back,
-            why = ledger.stands_still() => {
+            why = ledger.wait_until_stopped() => {
                 let what = format!("the binlog of {} is not being read", context.target_name);
                 return Err(RecoveryError::NotCaptured(why.context(what)));
             }
@@ -165,7 +165,7 @@ pub async fn take_over(
     context: &RecoveryContext,
     owned_once: bool,
     pulls: StartPull,
-) -> Result<Ready, RecoveryError> {
+) -> Result<RecoveredStart, RecoveryError> {
     if owned_once && context.target.owned_by_other().await? {
         let reason = format!(
             "another node now runs this direction to {}. If both nodes keep trying, stop one of them",
@@ -174,7 +174,7 @@ pub async fn take_over(
         return Err(RecoveryError::Target(TargetError::Fenced(reason)));
     }
     match recover(context, None).await {
-        Err(RecoveryError::NoMarks) if !context.is_side => {
+        Err(RecoveryError::NoMarks) if !context.is_held_queue => {
             let start = ask_start(&pulls).await?;
             if let Some(check) = &context.check_start {
                 check().await.map_err(|obstacle| match obstacle {

@@ -1,14 +1,14 @@
-//! A direction's part in the [reload](weft_core::copy::reload) of tables without a key. It schedules the
+//! A direction's part in the [reload](weft_core::apply::copy::reload) of tables without a key. It schedules the
 //! writes of the snapshot, and diverts the table's replicated changes meanwhile.
 
 use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot};
-use weft_core::channel::schedule::Scheduler;
-use weft_core::copy::reload::{Reload, ReloadEnd, ReloadWrite, SnapshotPart};
-use weft_core::delivery::{ChunkId, Delivery, Unit};
-use weft_core::filter::transform::Transformer;
-use weft_core::transaction::Ddl;
+use weft_core::apply::copy::reload::{Reload, ReloadEnd, ReloadWrite, SnapshotPart};
+use weft_core::common::transaction::Ddl;
+use weft_core::transport::channel::schedule::Scheduler;
+use weft_core::transport::delivery::{ChunkId, Delivery, Unit};
+use weft_core::transport::filter::transform::Transformer;
 
 /// The copier's two channels of a reload. Both close when the reload or the direction's incarnation ends.
 /// Dropping them ends the reload.

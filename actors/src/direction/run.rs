@@ -13,37 +13,37 @@ use ractor::{ActorId, ActorRef};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
-use weft_core::channel::order::OrderedTables;
-use weft_core::channel::recovery::StoredWatermark;
-use weft_core::channel::schedule::{Pushed, Scheduler, ShardId};
-use weft_core::channel::track::AllApplied;
-use weft_core::delivery::Delivery;
-use weft_core::filter::transform::Transformer;
-use weft_core::hold::fuse::Fuse;
-use weft_core::hold::intake::{Arrival, Gate, Intake};
-use weft_core::hold::limit::LineProgress;
-use weft_core::instance::require_distinct_ids;
-use weft_core::link::floor::HeardFloor;
-use weft_core::mark::Epoch;
-use weft_core::scn::Scn;
-use weft_core::sink::held_up::{HeldUp, held_up};
-use weft_core::stop::{Reason, Stop, StopCode, StopKind};
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
-use weft_core::transaction::Body;
+use weft_core::apply::applier::delay_reason::{ApplyDelay, held_up};
+use weft_core::apply::hold::delete_guard::Fuse;
+use weft_core::apply::hold::intake::{Arrival, Gate, Intake};
+use weft_core::apply::hold::limit::QueueProgress;
+use weft_core::capture::mark::Epoch;
+use weft_core::common::instance::require_distinct_ids;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::{Reason, Stop, StopCode, StopKind};
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::Body;
+use weft_core::transport::channel::ordered_tables::OrderedTables;
+use weft_core::transport::channel::recovery::StoredWatermark;
+use weft_core::transport::channel::schedule::{Pushed, Scheduler, ShardId};
+use weft_core::transport::channel::watermark::AllApplied;
+use weft_core::transport::delivery::Delivery;
+use weft_core::transport::filter::transform::Transformer;
+use weft_core::transport::link::floor::ReceivedFloor;
 
 use super::chunks::{ChunkOutcome, OpenChunks};
 use super::lag::Lag;
 use super::pacer::Pacer;
-use crate::board::Board;
+use crate::applier::cascades::QueueCascades;
+use crate::applier::message::ShardMessage;
+use crate::applier::progress::{Broken, ShardProgress};
+use crate::applier::rekey::Rekeyer;
+use crate::applier::shard::FromShard;
+use crate::direction_report::metrics::DirectionMetrics;
 use crate::link::puller::PullControl;
 use crate::pulled::Pulled;
-use crate::report::metrics::DirectionMetrics;
-use crate::sink::cascades::LineCascades;
-use crate::sink::message::ShardMessage;
-use crate::sink::progress::{Broken, ShardProgress};
-use crate::sink::rekey::Rekeyer;
-use crate::sink::shard::FromShard;
+use crate::shared_cell::SharedCell;
 use crate::task;
 use crate::trace::direction::DirectionTrace;
 
@@ -61,11 +61,11 @@ pub struct Run {
     has_given_up: bool,
     beside: JoinSet<()>,
     transformer: Transformer,
-    pub(super) cascades: LineCascades,
-    ordered: Board<OrderedTables>,
+    pub(super) cascades: QueueCascades,
+    ordered: SharedCell<OrderedTables>,
     scheduler: Scheduler,
     pub(super) chunks: OpenChunks,
-    is_unplanned: Board<bool>,
+    is_unplanned: SharedCell<bool>,
     pacer: Pacer,
     shards: Vec<RunningShard>,
     rekeyer: Option<Arc<Rekeyer>>,
@@ -73,14 +73,14 @@ pub struct Run {
     pull: JoinHandle<()>,
     control: PullControl,
     /// Why the source's node is sending nothing, if that is the case.
-    trouble: Option<Trouble>,
+    trouble: Option<PullProblem>,
     applied: watch::Sender<AllApplied>,
     has_told_of_repeats: bool,
     /// It is `None` if the direction adds up no sums.
     sum_guard: Option<repeats::SumGuard>,
     lag: Lag,
     /// How far the relayed changes have arrived. It is `None` if the source relays none.
-    floor: Option<HeardFloor>,
+    floor: Option<ReceivedFloor>,
     /// Bytes pulled and not applied.
     held_bytes: u64,
     behind_bytes: u64,
@@ -89,7 +89,7 @@ pub struct Run {
     between: (String, String, u32),
     /// The source's server id was seen to differ from the target's.
     has_distinct_ids: bool,
-    /// See [`Ready::renews_to`](super::recovery::Ready::renews_to).
+    /// See [`RecoveredStart::renews_to`](super::recovery::RecoveredStart::renews_to).
     renews_to: Option<Scn>,
     /// The last SCN that each shard has committed in this incarnation.
     committed: BTreeMap<u16, Scn>,
@@ -111,7 +111,7 @@ struct RunningShard {
 
 /// Why no changes are arriving from the source.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Trouble {
+pub struct PullProblem {
     pub reason: Reason,
     /// The node is reachable but refuses the pull, so an operator is needed.
     pub refused: bool,
@@ -160,15 +160,17 @@ impl Run {
                 Pulled::Floor { scn, floor } => {
                     self.floor.iter_mut().for_each(|heard| heard.hear(scn, floor));
                 }
-                Pulled::Disconnected { reason } => self.trouble = Some(Trouble { reason, refused: false }),
-                Pulled::Refused { reason, .. } => self.trouble = Some(Trouble { reason, refused: true }),
+                Pulled::Disconnected { reason } => {
+                    self.trouble = Some(PullProblem { reason, refused: false })
+                }
+                Pulled::Refused { reason, .. } => self.trouble = Some(PullProblem { reason, refused: true }),
                 Pulled::Restarted { after } => {
                     let cut = format!(
                         "the link was interrupted during a large transaction, which Weft fetches again \
                          from SCN {after}"
                     );
                     return again(match &self.trouble {
-                        Some(Trouble { reason, refused: true }) => reason.clone().context(cut),
+                        Some(PullProblem { reason, refused: true }) => reason.clone().context(cut),
                         _ => StopCode::TransactionRestarted.because(cut),
                     });
                 }
@@ -225,7 +227,7 @@ impl Run {
         match &mut gate {
             Gate::Statement(statement) => self.chunks.altered(&statement.change.ddl),
             // The conflict log is at the target, so masks and filters apply to it.
-            Gate::Discards(discards) => {
+            Gate::SkippedRows(discards) => {
                 for delivery in &mut discards.deliveries {
                     *delivery = self.transformer.transform(delivery.clone());
                 }
@@ -264,13 +266,13 @@ impl Run {
     }
 
     /// The position of this held-table queue, as the other queues need to know it.
-    pub fn progress(&self) -> LineProgress {
+    pub fn progress(&self) -> QueueProgress {
         let watermark = self.watermark();
-        LineProgress {
+        QueueProgress {
             watermark,
             reached: self.reached(),
             applied_before: self.intake.applied_before(watermark),
-            waits_with_bookkeeping: self.intake.waits_with_bookkeeping(),
+            waits_at_migration_table: self.intake.waits_at_migration_table(),
         }
     }
 
@@ -384,7 +386,7 @@ impl Run {
         self.lag.now(now)
     }
 
-    pub fn trouble(&self) -> Option<&Trouble> {
+    pub fn trouble(&self) -> Option<&PullProblem> {
         self.trouble.as_ref()
     }
 
@@ -412,14 +414,14 @@ impl Run {
     }
 
     /// What delays changes: the throttle or a shard. A stall takes precedence over a slowdown.
-    pub fn held_up(&self) -> Option<HeldUp> {
+    pub fn held_up(&self) -> Option<ApplyDelay> {
         let in_hand = self.shards.iter().filter_map(|shard| shard.progress.in_hand());
         let (_, target, _) = &self.between;
         let throttled = self.scheduler.is_throttled().then(|| self.pacer.held_up());
         throttled
             .into_iter()
             .chain(in_hand.filter_map(|in_hand| held_up(target, &in_hand)))
-            .max_by_key(|held| held.stands)
+            .max_by_key(|held| held.is_stalled)
     }
 
     /// Whether the cause of the last stop is evidently gone: something was applied, or the direction was idle

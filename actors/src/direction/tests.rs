@@ -10,33 +10,33 @@ use metrics_exporter_prometheus::PrometheusBuilder;
 use ractor::rpc::CallResult;
 use ractor::{Actor, ActorRef};
 use tokio::sync::watch;
-use weft_core::channel::recovery::StoredWatermark;
-use weft_core::channel::schedule::ScheduleConfig;
-use weft_core::channel::throttle::RateLimit;
-use weft_core::delivery::Consistency;
-use weft_core::filter::decide::ConflictRule;
-use weft_core::filter::transform::Transforms;
-use weft_core::instance::InstanceId;
-use weft_core::mark::{Epoch, Mark};
-use weft_core::scn::LogPosition;
-use weft_core::scn::Scn;
-use weft_core::sink::apply::{ApplyConfig, row_events};
-use weft_core::sink::merge::Merging;
-use weft_core::stop::StopCode;
-use weft_core::tables::TableFilter;
-use weft_core::time::Micros;
+use weft_core::apply::applier::batch::{ApplyConfig, row_events};
+use weft_core::apply::applier::merge::Merging;
+use weft_core::capture::mark::{Epoch, Mark};
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::LogPosition;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::StopCode;
+use weft_core::common::tables::TableFilter;
+use weft_core::common::time::Micros;
+use weft_core::transport::channel::recovery::StoredWatermark;
+use weft_core::transport::channel::schedule::ScheduleConfig;
+use weft_core::transport::channel::throttle::RateLimit;
+use weft_core::transport::delivery::Consistency;
+use weft_core::transport::filter::decide::ConflictRule;
+use weft_core::transport::filter::transform::Transforms;
 
 use super::actor::Direction;
 use super::args::{DirectionArgs, PullFrom, StartPull};
 use super::message::{Command, DirectionMessage};
-use crate::board::Board;
+use crate::direction_report::metrics::DirectionMetrics;
+use crate::direction_report::status::DirectionStatus;
+use crate::direction_report::status::Phase;
 use crate::link::puller::{PullControl, PullHandle};
 use crate::node::direction::RunningDirection;
 use crate::ports::{Recovered, Session, Target, TargetError, WatermarkStore};
 use crate::pulled::Pulled;
-use crate::report::metrics::DirectionMetrics;
-use crate::report::status::DirectionStatus;
-use crate::report::status::Phase;
+use crate::shared_cell::SharedCell;
 use crate::testing::clock::ModelClock;
 use crate::testing::transactions::{one_row, scn};
 use crate::trace::direction::DirectionTrace;
@@ -180,7 +180,7 @@ pub(super) fn args_pulling(
             names_versions: false,
             source: InstanceId(1),
             target: InstanceId(2),
-            began_apart: false,
+            began_with_different_rows: false,
             decides: false,
             merging: Merging::No,
             passes_on: false,
@@ -195,7 +195,7 @@ pub(super) fn args_pulling(
         paused: paused.subscribe(),
         watermarks: Arc::new(NoWatermarks),
         clock: Arc::new(ModelClock::default()),
-        board: Board::default(),
+        status_cell: SharedCell::default(),
         metrics: DirectionMetrics::new("orders", "sh.main", "bj.main"),
         trace: DirectionTrace::default(),
     })
@@ -221,7 +221,7 @@ async fn resuming_a_stopped_direction_often_does_not_make_it_retry_more_often() 
         resume(&channel).await;
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    assert_eq!(args.board.get().phase, Phase::Stopped);
+    assert_eq!(args.status_cell.get().phase, Phase::Stopped);
     let before = target.recoveries.load(Ordering::Relaxed);
     assert!(before >= 20, "the operator's word is heard at once, {before} times");
     tokio::time::sleep(Duration::from_secs(30)).await;
@@ -292,13 +292,13 @@ async fn a_direction_that_the_site_paused_does_nothing_until_the_site_resumes_it
     let args = args(target.clone(), &paused);
     let (channel, ended) = Actor::spawn(None, Direction, args.clone()).await.expect("it starts");
     tokio::time::sleep(Duration::from_secs(30)).await;
-    assert_eq!((args.board.get().phase, target.recoveries.load(Ordering::Relaxed)), (Phase::Paused, 0));
+    assert_eq!((args.status_cell.get().phase, target.recoveries.load(Ordering::Relaxed)), (Phase::Paused, 0));
     paused.send_replace(false);
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert!(target.recoveries.load(Ordering::Relaxed) > 0);
     paused.send_replace(true);
     tokio::time::sleep(Duration::from_secs(5)).await;
-    assert_eq!(args.board.get().phase, Phase::Paused);
+    assert_eq!(args.status_cell.get().phase, Phase::Paused);
     channel.stop(None);
     ended.await.expect("it stops");
 }
@@ -339,13 +339,13 @@ async fn a_direction_that_is_resumed_before_the_pause_has_drained_it_begins_anew
     let (channel, ended) = Actor::spawn(None, Direction, args.clone()).await.expect("it starts");
     tokio::time::sleep(Duration::from_secs(1)).await;
     let lives = || target.recoveries.load(Ordering::Relaxed);
-    assert_eq!((args.board.get().phase, lives()), (Phase::Running, 1));
+    assert_eq!((args.status_cell.get().phase, lives()), (Phase::Running, 1));
     command(&channel, Command::Pause).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(args.board.get().phase, Phase::Running, "a transaction is under way");
+    assert_eq!(args.status_cell.get().phase, Phase::Running, "a transaction is under way");
     resume(&channel).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!((args.board.get().phase, lives()), (Phase::Running, 2));
+    assert_eq!((args.status_cell.get().phase, lives()), (Phase::Running, 2));
     channel.stop(None);
     ended.await.expect("it stops");
 }
@@ -358,7 +358,7 @@ async fn a_direction_is_interrupted_only_to_go_back_where_it_can() {
     let (channel, ended) = Actor::spawn(None, Direction, args.clone()).await.expect("it starts");
     let lives = async || {
         tokio::time::sleep(Duration::from_secs(1)).await;
-        (args.board.get().phase, target.recoveries.load(Ordering::Relaxed))
+        (args.status_cell.get().phase, target.recoveries.load(Ordering::Relaxed))
     };
     assert_eq!(lives().await, (Phase::Running, 1));
     for refused in [Command::Rewind(APPLIED), Command::MayRewind(APPLIED)] {
@@ -413,7 +413,7 @@ async fn a_direction_that_is_where_it_was_before_does_not_say_that_it_began_agai
     let args = args_pulling(target, &watch::Sender::new(false), Arc::new(pull));
     let (channel, ended) = Actor::spawn(None, Direction, args.clone()).await.expect("it starts");
     tokio::time::sleep(Duration::from_millis(1)).await;
-    let status = args.board.get();
+    let status = args.status_cell.get();
     assert_eq!((status.watermark, status.phase, status.reason), (Some(APPLIED), Phase::Running, None));
     channel.stop(None);
     ended.await.expect("it stops");

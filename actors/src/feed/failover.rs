@@ -1,5 +1,5 @@
 //! Translates a feed position from another site into the position at which its reader
-//! [continues](weft_core::feed::failover) at this one. It searches the progress reports in the heartbeats of
+//! [continues](weft_core::outputs::feed::failover) at this one. It searches the progress reports in the heartbeats of
 //! this node's history.
 
 use std::collections::BTreeMap;
@@ -7,18 +7,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use weft_core::catalog::CatalogItem;
-use weft_core::feed::error::{FeedError, FeedErrorKind};
-use weft_core::feed::failover::lookback::Lookback;
-use weft_core::feed::failover::notice::{FailoverNotice, UnreceivedChanges};
-use weft_core::feed::failover::report::{ProgressReport, reports_in};
-use weft_core::feed::failover::route::{FailoverRoute, ReceivedUpTo, ScnTranslation, Untranslatable};
-use weft_core::feed::position::FeedPosition;
-use weft_core::feed::select::FeedView;
-use weft_core::instance::InstanceId;
-use weft_core::scn::Scn;
-use weft_core::time::Micros;
-use weft_core::transaction::Body;
+use weft_core::common::catalog::CatalogItem;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::Body;
+use weft_core::outputs::feed::error::{FeedError, FeedErrorKind};
+use weft_core::outputs::feed::failover::lookback::Lookback;
+use weft_core::outputs::feed::failover::notice::{FailoverNotice, UnreceivedChanges};
+use weft_core::outputs::feed::failover::report::{ProgressReport, reports_in};
+use weft_core::outputs::feed::failover::route::{
+    FailoverRoute, ReceivedUpTo, ScnTranslation, Untranslatable,
+};
+use weft_core::outputs::feed::position::FeedPosition;
+use weft_core::outputs::feed::select::FeedView;
 
 use super::frames::FeedFrames;
 use super::start::header_from;

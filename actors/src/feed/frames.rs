@@ -3,18 +3,18 @@
 
 use std::sync::Arc;
 
-use weft_core::buffer::frame;
-use weft_core::catalog::{CatalogEntry, CatalogId};
-use weft_core::feed::captured::captured_since;
-use weft_core::feed::error::{FeedError, FeedErrorKind};
-use weft_core::feed::position::FeedPosition;
-use weft_core::scn::Scn;
-use weft_core::tables::TableFilter;
-use weft_core::transaction::Transaction;
+use weft_core::capture::buffer::frame;
+use weft_core::common::catalog::{CatalogEntry, CatalogId};
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableFilter;
+use weft_core::common::transaction::Transaction;
+use weft_core::outputs::feed::captured::captured_since;
+use weft_core::outputs::feed::error::{FeedError, FeedErrorKind};
+use weft_core::outputs::feed::position::FeedPosition;
 
 use crate::binlog::args::ReplicatorArgs;
-use crate::binlog::numbering::Numbering;
-use crate::binlog::refill::FromSource;
+use crate::binlog::catalog_identity::CatalogIdentity;
+use crate::binlog::refill::BinlogRefill;
 use crate::history::{HistoryError, HistoryItem, HistoryReader};
 use crate::ports::{BufferError, SourceError};
 
@@ -24,7 +24,7 @@ pub(super) struct FeedFrames {
     tables: TableFilter,
     /// Contains every entry that the frames so far refer to.
     pub catalog: Vec<Arc<CatalogEntry>>,
-    numbering: Numbering,
+    catalog_identity: CatalogIdentity,
     /// See [`FeedFrames::since`].
     since: Option<Scn>,
     history: HistoryReader,
@@ -32,13 +32,13 @@ pub(super) struct FeedFrames {
 
 impl FeedFrames {
     pub fn new(args: Arc<ReplicatorArgs>, tables: TableFilter) -> FeedFrames {
-        let refill = Arc::new(FromSource::new(args.clone()));
+        let refill = Arc::new(BinlogRefill::new(args.clone()));
         let history = HistoryReader::new(args.buffer.clone(), refill, Scn::ZERO);
         FeedFrames {
             args,
             tables,
             catalog: Vec::new(),
-            numbering: Numbering::default(),
+            catalog_identity: CatalogIdentity::default(),
             since: None,
             history,
         }
@@ -49,7 +49,7 @@ impl FeedFrames {
             self.catalog = self.args.buffer.catalog();
             self.since = captured_since(&self.catalog, &self.tables);
         }
-        match self.numbering.holds(&*self.args.buffer) {
+        match self.catalog_identity.holds(&*self.args.buffer) {
             true => Ok(()),
             false => {
                 Err(FeedErrorKind::Elsewhere
@@ -98,12 +98,12 @@ impl FeedFrames {
         FeedErrorKind::TooOld
             .error(detail)
             .with_reader_advice("Start again with after=copy")
-            .going_on_at(self.at(oldest))
+            .resumable_at(self.at(oldest))
     }
 
     /// Only the capturing node may add to the schema history, and the other nodes may have fewer frames.
     pub fn require_capturing(&self) -> Result<(), FeedError> {
-        match self.args.board.get().captures {
+        match self.args.status_cell.get().captures {
             true => Ok(()),
             false => {
                 Err(FeedErrorKind::Elsewhere.error(format!("another node serves {}", self.args.instance)))

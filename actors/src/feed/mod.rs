@@ -1,4 +1,4 @@
-//! Runs a [feed](weft_core::feed) for one reader, from this node's history of the feed's instance.
+//! Runs a [feed](weft_core::outputs::feed) for one reader, from this node's history of the feed's instance.
 //!
 //! | Module | Contents |
 //! |---|---|

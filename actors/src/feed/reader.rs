@@ -8,28 +8,28 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
-use weft_core::feed::engine::FeedEngine;
-use weft_core::feed::envelope::{position_line, position_line_with};
-use weft_core::feed::error::FeedError;
-use weft_core::feed::existing::ExistingChunk;
-use weft_core::feed::failover::notice::FailoverNotice;
-use weft_core::feed::output::FeedOutput;
-use weft_core::feed::position::{CopyCursor, FeedPosition, FeedStart};
-use weft_core::feed::select::FeedView;
-use weft_core::scn::Scn;
-use weft_core::tables::NameCase;
-use weft_core::time::Micros;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::NameCase;
+use weft_core::common::time::Micros;
+use weft_core::outputs::feed::engine::FeedEngine;
+use weft_core::outputs::feed::envelope::{position_line, position_line_with};
+use weft_core::outputs::feed::error::FeedError;
+use weft_core::outputs::feed::existing::ExistingChunk;
+use weft_core::outputs::feed::failover::notice::FailoverNotice;
+use weft_core::outputs::feed::output::FeedOutput;
+use weft_core::outputs::feed::position::{CopyCursor, FeedPosition, FeedStart};
+use weft_core::outputs::feed::select::FeedView;
 
 use super::frames::{FeedFrames, unavailable};
 use super::start;
 use crate::binlog::args::ReplicatorArgs;
-use crate::binlog::names::name_case;
+use crate::binlog::table_name_case::name_case;
 
 /// A reader gets a position line at least this often.
 const POSITION_EVERY: Duration = Duration::from_secs(1);
 /// A shorter interruption of capture is not reported, because another node may be taking over or
 /// reconnecting.
-const STANDS_MAX: Duration = Duration::from_secs(3);
+const INTERRUPTED_MAX: Duration = Duration::from_secs(3);
 /// The reader yields to the other tasks of its thread after this many frames.
 const FRAMES_PER_TURN: u32 = 256;
 
@@ -72,7 +72,7 @@ pub struct FeedReader {
     /// Each line is to be [described](FeedOutput::lines).
     describes: bool,
     position_due: Instant,
-    stands_since: Option<Instant>,
+    interrupted_since: Option<Instant>,
     was_current: bool,
     time: Micros,
     /// An error to return after the lines that were written before it.
@@ -117,7 +117,7 @@ impl FeedReader {
             newest,
             describes: false,
             position_due: Instant::now(),
-            stands_since: None,
+            interrupted_since: None,
             was_current: false,
             time,
             failed: None,
@@ -230,9 +230,11 @@ impl FeedReader {
 
     fn require_running(&mut self) -> Result<(), FeedError> {
         match start::require_running(&self.frames, self.engine.position()) {
-            Ok(()) => self.stands_since = None,
-            Err(error) if !error.kind.passes() => return Err(error),
-            Err(error) if self.stands_since.get_or_insert_with(Instant::now).elapsed() >= STANDS_MAX => {
+            Ok(()) => self.interrupted_since = None,
+            Err(error) if !error.kind.is_transient() => return Err(error),
+            Err(error)
+                if self.interrupted_since.get_or_insert_with(Instant::now).elapsed() >= INTERRUPTED_MAX =>
+            {
                 return Err(error);
             }
             Err(_) => {}

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
-use weft_core::buffer::frame;
-use weft_core::catalog::CatalogItem;
-use weft_core::feed::error::{FeedError, FeedErrorKind};
-use weft_core::feed::position::{CopyCursor, FeedPosition, FeedStart};
-use weft_core::feed::seek::{GtidSearch, SearchResult};
-use weft_core::gtid::Gtid;
-use weft_core::scn::Scn;
-use weft_core::transaction::TransactionHeader;
+use weft_core::capture::buffer::frame;
+use weft_core::common::catalog::CatalogItem;
+use weft_core::common::gtid::Gtid;
+use weft_core::common::scn::Scn;
+use weft_core::common::transaction::TransactionHeader;
+use weft_core::outputs::feed::error::{FeedError, FeedErrorKind};
+use weft_core::outputs::feed::position::{CopyCursor, FeedPosition, FeedStart};
+use weft_core::outputs::feed::seek::{GtidSearch, SearchResult};
 
 use super::frames::{FeedFrames, unavailable};
 use crate::ports::FrameReader;
@@ -78,7 +78,7 @@ async fn is_woken(newest: &mut watch::Receiver<Scn>, until: Instant) -> bool {
 
 /// Fails if this node is not receiving new changes of the instance.
 pub(super) fn require_running(frames: &FeedFrames, at: &FeedPosition) -> Result<(), FeedError> {
-    let (health, instance) = (frames.args.board.get(), &frames.args.instance);
+    let (health, instance) = (frames.args.status_cell.get(), &frames.args.instance);
     if health.is_at_gap() {
         let detail = format!(
             "changes of {instance} were lost, so the feed cannot continue after {}. Run weft status to see \
@@ -87,7 +87,7 @@ pub(super) fn require_running(frames: &FeedFrames, at: &FeedPosition) -> Result<
         );
         return Err(FeedErrorKind::Lost.error(detail).with_reader_advice("Then start again with after=copy"));
     }
-    match health.standstill.is_some() || health.is_interrupted() {
+    match health.stop_reason.is_some() || health.is_interrupted() {
         true => Err(unavailable(format!(
             "this node is not receiving changes from {instance} (weft status shows why)"
         ))),

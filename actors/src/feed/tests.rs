@@ -5,18 +5,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem};
-use weft_core::feed::captured::{CapturedFeed, CapturedFeeds};
-use weft_core::feed::error::{FeedError, FeedErrorKind};
-use weft_core::feed::existing::ExistingChunk;
-use weft_core::feed::position::{CopyCursor, FeedPosition, FeedStart};
-use weft_core::feed::select::FeedView;
-use weft_core::gtid::{Gtid, MariaDbGtid};
-use weft_core::scn::Scn;
-use weft_core::stop::StopCode;
-use weft_core::tables::TableFilter;
-use weft_core::time::Micros;
-use weft_core::transaction::{Body, Transaction, TransactionHeader};
+use weft_core::common::catalog::{CatalogEntry, CatalogId, CatalogItem};
+use weft_core::common::gtid::{Gtid, MariaDbGtid};
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::StopCode;
+use weft_core::common::tables::TableFilter;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{Body, Transaction, TransactionHeader};
+use weft_core::outputs::feed::captured::{CapturedFeed, CapturedFeeds};
+use weft_core::outputs::feed::error::{FeedError, FeedErrorKind};
+use weft_core::outputs::feed::existing::ExistingChunk;
+use weft_core::outputs::feed::position::{CopyCursor, FeedPosition, FeedStart};
+use weft_core::outputs::feed::select::FeedView;
 
 use super::frames::FeedFrames;
 use super::reader::{ExistingRows, FeedReader};
@@ -80,7 +80,7 @@ fn node() -> SiteNode {
     {
         append(&node, at, gtid);
     }
-    node.args.board.update(|health| (health.running, health.captures) = (true, true));
+    node.args.status_cell.update(|health| (health.running, health.captures) = (true, true));
     node
 }
 
@@ -143,7 +143,7 @@ async fn a_reader_is_stopped_if_another_gtid_domain_was_in_use_before_the_switch
     capture_for(&node, scn(1, 4), &["d.*"]);
     append(&node, scn(1, 10), "7-11-1");
     append(&node, scn(2, 7), "0-11-1");
-    node.args.board.update(|health| (health.running, health.captures) = (true, true));
+    node.args.status_cell.update(|health| (health.running, health.captures) = (true, true));
     assert_eq!(goes_on(&node, scn(1, 30), "0-11-1").await, Err(FeedErrorKind::Lost));
 }
 
@@ -151,7 +151,7 @@ async fn a_reader_is_stopped_if_another_gtid_domain_was_in_use_before_the_switch
 async fn a_reader_is_not_kept_at_a_node_that_gets_nothing() {
     let node = node();
     let mut reader = open(&node, scn(2, 8), "0-11-4").await.expect("it is there");
-    node.args.board.update(|health| health.running = false);
+    node.args.status_cell.update(|health| health.running = false);
     assert_eq!(goes_on(&node, scn(2, 7), "0-11-3").await, Ok(scn(2, 7)), "there is still something for it");
     assert_eq!(goes_on(&node, scn(2, 8), "0-11-4").await, Err(FeedErrorKind::Unavailable));
     let mut parts = 0;
@@ -159,7 +159,9 @@ async fn a_reader_is_not_kept_at_a_node_that_gets_nothing() {
         parts += 1;
         assert!(parts < 8, "it goes on saying the same position");
     }
-    node.args.board.update(|health| health.standstill = Some(StopCode::BinlogPurged.because("it is purged")));
+    node.args
+        .status_cell
+        .update(|health| health.stop_reason = Some(StopCode::BinlogPurged.because("it is purged")));
     assert_eq!(goes_on(&node, scn(2, 8), "0-11-4").await, Err(FeedErrorKind::Lost));
 }
 
@@ -187,7 +189,7 @@ async fn a_position_does_not_move_over_frames_that_lack_the_tables() {
         assert_eq!(part.reached.position.scn, scn(2, 8));
     }
     capture_for(&node, scn(2, 9), &["d.*"]);
-    node.args.board.update(|health| health.captures = false);
+    node.args.status_cell.update(|health| health.captures = false);
     assert_eq!(goes_on(&node, scn(2, 8), "0-11-4").await, Err(FeedErrorKind::Elsewhere));
 }
 

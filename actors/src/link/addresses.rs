@@ -48,19 +48,19 @@ impl fmt::Debug for Addresses {
 
 /// Chooses the address for each attempt: first the preferred one, and after failures the others in turn.
 #[derive(Debug, Default)]
-pub(super) struct Turns {
+pub(super) struct AddressRotation {
     best: Option<String>,
     failures: usize,
     /// The index of the address that was chosen last.
     tried: usize,
 }
 
-impl Turns {
+impl AddressRotation {
     /// The address to try next.
     pub(super) fn next(&mut self, addresses: &Addresses) -> Option<String> {
         let mut listed = (addresses.0)();
         if listed.first() != self.best.as_ref() {
-            *self = Turns { best: listed.first().cloned(), ..Turns::default() };
+            *self = AddressRotation { best: listed.first().cloned(), ..AddressRotation::default() };
         }
         self.tried = self.failures.checked_rem(listed.len())?;
         Some(listed.swap_remove(self.tried))
@@ -93,7 +93,7 @@ mod tests {
         let listed = Arc::new(Mutex::new(vec!["a".to_owned(), "b".to_owned()]));
         let asked = listed.clone();
         let addresses = Addresses::by(move || asked.lock().expect("no panic").clone());
-        let mut turns = Turns::default();
+        let mut turns = AddressRotation::default();
         let mut tried = |was_good| {
             let next = turns.next(&addresses);
             turns.note(was_good);

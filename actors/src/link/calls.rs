@@ -11,14 +11,14 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, timeout};
-use weft_core::link::handshake::Own;
-use weft_core::link::message::{CALL_BYTES_MAX, FromClient, FromServer, Hello, Purpose};
-use weft_core::site::Member;
-use weft_core::stop::{Reason, StopCode};
+use weft_core::cluster::site::Member;
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::transport::link::handshake::LocalIdentity;
+use weft_core::transport::link::message::{CALL_BYTES_MAX, FromClient, FromServer, Hello, Purpose};
 
 use super::stream::{LinkError, MessageReader, MessageWriter, hear};
-use crate::pace::DEAD_AFTER;
-use crate::ports::{Answers, CallError, Calls, PeerError, PeerStream, Peers};
+use crate::ports::{CallError, CallHandler, Calls, PeerError, PeerStream, Peers};
+use crate::timing::DEAD_AFTER;
 
 /// The timeout of a call, including the time to connect.
 const CALL_MAX: Duration = Duration::from_secs(5);
@@ -26,13 +26,13 @@ const PATIENT_CALL_MAX: Duration = Duration::from_secs(60);
 /// An idle connection is not reused after this time. The other side closes it after [`DEAD_AFTER`].
 const IDLE_MAX: Duration = Duration::from_secs(5);
 /// The most idle connections that are kept to one node.
-const KEPT_MAX: usize = 4;
+const POOLED_MAX: usize = 4;
 /// The space that a message needs besides its request.
 const ENVELOPE_BYTES: u32 = 64;
 
 /// Answers the calls of one connection until it ends.
 pub(super) async fn serve_calls<R, W>(
-    answers: &dyn Answers,
+    answers: &dyn CallHandler,
     reader: &mut MessageReader<R>,
     writer: &mut MessageWriter<W>,
 ) -> Result<(), LinkError>
@@ -68,9 +68,9 @@ where
 /// The client for calls to other nodes. A node needs only one.
 pub struct PeerCalls {
     peers: Arc<dyn Peers>,
-    own: Own,
+    own: LocalIdentity,
     /// The idle connections by address, with the most recently used one last.
-    kept: Mutex<HashMap<String, Vec<IdleStream>>>,
+    pooled: Mutex<HashMap<String, Vec<IdleStream>>>,
 }
 
 struct IdleStream {
@@ -79,29 +79,29 @@ struct IdleStream {
 }
 
 impl PeerCalls {
-    pub fn new(peers: Arc<dyn Peers>, own: Own) -> PeerCalls {
-        PeerCalls { peers, own, kept: Mutex::default() }
+    pub fn new(peers: Arc<dyn Peers>, own: LocalIdentity) -> PeerCalls {
+        PeerCalls { peers, own, pooled: Mutex::default() }
     }
 
-    fn kept(&self) -> MutexGuard<'_, HashMap<String, Vec<IdleStream>>> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    fn pooled(&self) -> MutexGuard<'_, HashMap<String, Vec<IdleStream>>> {
+        self.pooled.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn take(&self, address: &str) -> Option<Box<dyn PeerStream>> {
-        let mut kept = self.kept();
-        let idle = kept.get_mut(address)?;
-        idle.retain(|kept| kept.since.elapsed() < IDLE_MAX);
+        let mut pooled = self.pooled();
+        let idle = pooled.get_mut(address)?;
+        idle.retain(|pooled| pooled.since.elapsed() < IDLE_MAX);
         let newest = idle.pop();
         if idle.is_empty() {
-            kept.remove(address);
+            pooled.remove(address);
         }
-        newest.map(|kept| kept.stream)
+        newest.map(|pooled| pooled.stream)
     }
 
     fn keep(&self, address: &str, stream: Box<dyn PeerStream>) {
-        let mut kept = self.kept();
-        let idle = kept.entry(address.to_owned()).or_default();
-        if idle.len() < KEPT_MAX {
+        let mut pooled = self.pooled();
+        let idle = pooled.entry(address.to_owned()).or_default();
+        if idle.len() < POOLED_MAX {
             idle.push(IdleStream { stream, since: Instant::now() });
         }
     }
@@ -116,7 +116,7 @@ impl PeerCalls {
             // The node has probably restarted, so the other pooled connections are broken too. It may have
             // received the request.
             unreached = CallError::Unanswered;
-            self.kept().remove(&to.peer);
+            self.pooled().remove(&to.peer);
         }
         let hello = Hello {
             protocol: self.own.protocol,

@@ -5,12 +5,12 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite, ReadHalf, WriteHalf};
 use tokio::time::timeout;
-use weft_core::link::codec::preamble;
-use weft_core::link::message::{FromClient, FromServer, Hello, MESSAGE_BYTES_MAX, Purpose};
+use weft_core::transport::link::codec::preamble;
+use weft_core::transport::link::message::{FromClient, FromServer, Hello, MESSAGE_BYTES_MAX, Purpose};
 
 use super::stream::{LinkError, MessageReader, MessageWriter};
-use crate::pace::DEAD_AFTER;
 use crate::ports::{PeerError, PeerStream};
+use crate::timing::DEAD_AFTER;
 
 /// A [`PeerStream`] over any byte stream.
 pub struct Connection<S> {

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use tokio::io::AsyncRead;
 use tokio::sync::Notify;
-use weft_core::link::message::FromClient;
-use weft_core::mark::receipts::Receipts;
+use weft_core::capture::mark::receipts::Receipts;
+use weft_core::transport::link::message::FromClient;
 
 use super::stream::{LinkError, MessageReader, hear};
 

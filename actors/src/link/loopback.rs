@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use weft_core::link::message::Hello;
+use weft_core::transport::link::message::Hello;
 
 use super::client::Connection;
 use super::server::LinkServer;

@@ -12,18 +12,18 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tokio::sync::watch;
-use weft_core::binlog::primary::Candidate;
-use weft_core::buffer::row_filter::RowFilter;
-use weft_core::instance::InstanceId;
-use weft_core::link::message::Pull;
-use weft_core::scn::Scn;
-use weft_core::stop::Reason;
-use weft_core::time::Micros;
+use weft_core::capture::binlog::primary::Candidate;
+use weft_core::capture::buffer::row_filter::RowFilter;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::Reason;
+use weft_core::common::time::Micros;
+use weft_core::transport::link::message::Pull;
 
 use crate::binlog::args::ReplicatorArgs;
 use crate::binlog::ledger::SharedLedger;
-use crate::board::Board;
 use crate::ports::{EventBuffer, Refill, SourceError, WatermarkStore};
+use crate::shared_cell::SharedCell;
 use crate::trace::source::SourceTrace;
 
 pub mod addresses;
@@ -32,6 +32,7 @@ pub mod client;
 mod credit;
 pub mod loopback;
 pub mod puller;
+mod receipt_check;
 mod refusal;
 mod serve_follow;
 pub mod serve_pull;
@@ -40,7 +41,6 @@ mod silence;
 pub mod stream;
 #[cfg(test)]
 mod tests;
-mod vouch;
 
 /// A pull gives up a source's node that has been silent for this long. It is six times [`PROGRESS_EVERY`], so
 /// that a busy machine is not taken for a dead one.
@@ -62,7 +62,7 @@ pub trait Sources: Send + Sync {
     fn source(&self, full_name: &str) -> Option<Arc<SourceHandle>>;
 
     /// The same source for followers, or `None` if this node cannot capture it.
-    fn master(&self, _full_name: &str) -> Option<Arc<MasterHandle>> {
+    fn master(&self, _full_name: &str) -> Option<Arc<FollowHandle>> {
         None
     }
 }
@@ -70,7 +70,7 @@ pub trait Sources: Send + Sync {
 /// What the server needs to serve followers. They are served only while a replicator runs with these
 /// arguments.
 #[derive(Clone)]
-pub struct MasterHandle {
+pub struct FollowHandle {
     pub args: Arc<ReplicatorArgs>,
     pub watermarks: Arc<dyn WatermarkStore>,
     /// The directions into the instance, by the names that their watermarks are stored under.
@@ -83,20 +83,20 @@ pub struct SourceHandle {
     pub buffer: Arc<dyn EventBuffer>,
     /// Advances after each append to `buffer`. It closes when the replicator is gone, which ends the pulls.
     pub newest: watch::Receiver<Scn>,
-    pub starts: Arc<dyn StartPositions>,
+    pub starts: Arc<dyn SourceState>,
     pub refill: Arc<dyn Refill>,
     /// Tells which changes were superseded by later ones.
     pub ledger: Arc<SharedLedger>,
     pub trace: SourceTrace,
     /// When a pull last sent [`BACKLOG_BYTES`] without reaching the end of the buffer.
-    pub backlog_sent: Board<Micros>,
+    pub backlog_sent: SharedCell<Micros>,
 }
 
 /// A channel with a backlog of this size counts as catching up.
 pub const BACKLOG_BYTES: u64 = 256 << 10;
 
 /// What a pull asks about its source besides the frames: where its channel starts, and the state of capture.
-pub trait StartPositions: Send + Sync {
+pub trait SourceState: Send + Sync {
     /// The position after which the channel starts (exclusive). It is stored the first time it is requested.
     fn channel_start<'a>(&'a self, channel: &'a str) -> BoxFuture<'a, Result<Scn, SourceError>>;
 
@@ -132,7 +132,7 @@ pub trait StartPositions: Send + Sync {
 
     /// Why the source's capture is stopped and needs an operator. It is `None` while capture runs, or retries
     /// a temporary error.
-    fn standstill(&self) -> Option<Reason> {
+    fn stop_reason(&self) -> Option<Reason> {
         None
     }
 }

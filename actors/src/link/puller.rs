@@ -10,22 +10,22 @@ use std::time::Duration;
 use ::metrics::Counter;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
-use weft_core::buffer::row_filter::RowFilter;
-use weft_core::link::credit::Window;
-use weft_core::link::incoming::Incoming;
-use weft_core::link::message::{Hello, PROTOCOL, Pull, Purpose};
-use weft_core::mark::receipts::Receipts;
-use weft_core::scn::Scn;
-use weft_core::stop::Reason;
+use weft_core::capture::buffer::row_filter::RowFilter;
+use weft_core::capture::mark::receipts::Receipts;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::Reason;
+use weft_core::transport::link::credit::Window;
+use weft_core::transport::link::incoming::IncomingPull;
+use weft_core::transport::link::message::{Hello, PROTOCOL, Pull, Purpose};
 
-use super::addresses::{Addresses, Turns};
-use crate::caught::caught;
+use super::addresses::{AddressRotation, Addresses};
 use crate::metrics;
-use crate::pace::Backoff;
+use crate::panics::catch_panic;
 use crate::ports::Peers;
 use crate::pulled::Pulled;
 use crate::task;
-use session::{EndKind, Ended, PullSession};
+use crate::timing::Backoff;
+use session::{ConnectionEnd, EndKind, PullSession};
 
 /// The most items that may wait for the consumer. The window limits their bytes.
 pub const PULLED_MAX: usize = 1024;
@@ -72,7 +72,7 @@ struct ControlInner {
 }
 
 /// The consumer's pending requests to change the window.
-struct Asked {
+struct WindowRequest {
     returned_bytes: u64,
     widen: bool,
 }
@@ -98,12 +98,12 @@ impl PullControl {
     }
 
     /// Waits for requests, and takes all that are pending. Cancel-safe.
-    async fn asked(&self) -> Asked {
+    async fn asked(&self) -> WindowRequest {
         loop {
             let returned_bytes = self.inner.returned.swap(0, Ordering::Relaxed);
             let widen = self.inner.widen.swap(false, Ordering::Relaxed);
             if returned_bytes > 0 || widen {
-                return Asked { returned_bytes, widen };
+                return WindowRequest { returned_bytes, widen };
             }
             self.inner.more.notified().await;
         }
@@ -145,7 +145,7 @@ pub fn spawn(peers: Arc<dyn Peers>, config: PullerConfig) -> PullHandle {
     let control = PullControl::default();
     let puller = Puller {
         peers,
-        incoming: Incoming::new(config.after),
+        incoming: IncomingPull::new(config.after),
         window: Window::new(config.window_bytes),
         begun: None,
         config,
@@ -164,19 +164,19 @@ struct ConsumerGone;
 struct Puller {
     peers: Arc<dyn Peers>,
     config: PullerConfig,
-    incoming: Incoming,
+    incoming: IncomingPull,
     window: Window,
     output: mpsc::Sender<Pulled>,
     control: PullControl,
     /// The last failure that was reported to the consumer, until frames arrive again.
-    trouble: Option<Ended>,
+    trouble: Option<ConnectionEnd>,
     /// The server id in the last `Begins` that was handed over.
     begun: Option<u32>,
 }
 
 impl Puller {
     /// Applies the consumer's requests to the window.
-    fn fit_window(&mut self, asked: &Asked) {
+    fn fit_window(&mut self, asked: &WindowRequest) {
         self.window.give_back(asked.returned_bytes);
         if asked.widen {
             self.window.widen();
@@ -185,7 +185,7 @@ impl Puller {
 
     async fn run(mut self) {
         // Except for a panic, the loop ends only when the consumer is gone.
-        if let Err(panicked) = caught(self.pull_for_ever()).await {
+        if let Err(panicked) = catch_panic(self.pull_for_ever()).await {
             let reason = Reason::internal("fetching changes from the source", panicked);
             let _ = self.tell(Pulled::Refused { reason, retry: false }).await;
         }
@@ -193,7 +193,7 @@ impl Puller {
 
     async fn pull_for_ever(&mut self) -> ConsumerGone {
         let mut backoff = Backoff::default();
-        let (mut turns, mut best_refuses) = (Turns::default(), false);
+        let (mut turns, mut best_refuses) = (AddressRotation::default(), false);
         let connected = metrics::LINK_CONNECTED
             .gauge(&[("channel", &self.config.channel), ("source", &self.config.source)]);
         // The counters are exported at zero, or Prometheus would miss their first increment.
@@ -228,10 +228,10 @@ impl Puller {
         }
     }
 
-    async fn connect(&mut self, turns: &mut Turns) -> Result<PullSession, Ended> {
+    async fn connect(&mut self, turns: &mut AddressRotation) -> Result<PullSession, ConnectionEnd> {
         let addresses = self.config.addresses.clone();
         let Some(address) = turns.next(&addresses) else {
-            return Err(Ended::unreachable(&format!(
+            return Err(ConnectionEnd::unreachable(&format!(
                 "no node is known to serve {} at the moment",
                 self.config.source
             )));
@@ -265,11 +265,11 @@ impl Puller {
             () = outdated => {
                 let reason = format!("the node at {address} has not answered, and another node now serves \
                                       the source");
-                return Err(Ended::unreachable(&reason));
+                return Err(ConnectionEnd::unreachable(&reason));
             }
-            () = self.output.closed() => return Err(Ended::unreachable("the direction has ended")),
+            () = self.output.closed() => return Err(ConnectionEnd::unreachable("the direction has ended")),
         };
-        let stream = stream.map_err(|cause| Ended::from_peer(&address, cause))?;
+        let stream = stream.map_err(|cause| ConnectionEnd::from_peer(&address, cause))?;
         let mut session = PullSession::new(stream, address, &self.config);
         if let Some(receipts) = receipts {
             session.present(receipts, credit_bytes).await;
@@ -286,7 +286,7 @@ impl Puller {
     }
 
     /// Counts the end of a connection and notifies the consumer. The reason is reported only if it `is_news`.
-    async fn settle(&mut self, ended: Ended, is_news: bool) -> Result<(), ConsumerGone> {
+    async fn settle(&mut self, ended: ConnectionEnd, is_news: bool) -> Result<(), ConsumerGone> {
         self.reconnects(ended.kind).increment(1);
         if is_news && self.trouble.as_ref() != Some(&ended) {
             let PullerConfig { channel, source, .. } = &self.config;

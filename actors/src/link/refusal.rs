@@ -1,6 +1,6 @@
 //! Builds the errors that a client receives when this node cannot serve its pull from the event buffer.
 
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::stream::LinkError;
 use crate::ports::BufferError;

@@ -10,29 +10,31 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
-use weft_core::binlog::log_file::LogFiles;
-use weft_core::buffer::frame;
-use weft_core::buffer::history::HistoryDigest;
-use weft_core::catalog::{CatalogEntry, CatalogId};
-use weft_core::channel::recovery::legacy::PackedWatermark;
-use weft_core::channel::recovery::{StoredWatermark, WatermarkRecord};
-use weft_core::formats::Formats;
-use weft_core::ledger::LedgerView;
-use weft_core::ledger::checkpoint::Checkpoint;
-use weft_core::link::follow::{Follow, FollowedPosition, FollowerHistory, Relation, ToFollower, relation};
-use weft_core::link::message::FromServer;
-use weft_core::scn::Scn;
-use weft_core::stop::{Reason, StopCode};
-use weft_core::time::Micros;
+use weft_core::capture::binlog::log_file::LogFiles;
+use weft_core::capture::buffer::digest::HistoryDigest;
+use weft_core::capture::buffer::frame;
+use weft_core::capture::ledger::LedgerView;
+use weft_core::capture::ledger::checkpoint::Checkpoint;
+use weft_core::common::catalog::{CatalogEntry, CatalogId};
+use weft_core::common::formats::Formats;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::common::time::Micros;
+use weft_core::transport::channel::recovery::legacy::PackedWatermark;
+use weft_core::transport::channel::recovery::{StoredWatermark, WatermarkRecord};
+use weft_core::transport::link::follow::{
+    Follow, FollowedPosition, FollowerHistory, HistoryRelation, ToFollower, relation,
+};
+use weft_core::transport::link::message::FromServer;
 
-use super::MasterHandle;
+use super::FollowHandle;
 use super::credit::Credit;
 use super::stream::{LinkError, MessageReader, MessageWriter};
-use crate::binlog::args::Reached;
-use crate::binlog::numbering::Numbering;
-use crate::binlog::replace::STAMPS_MAX;
-use crate::pace::PROGRESS_EVERY;
+use crate::binlog::args::CapturePosition;
+use crate::binlog::catalog_identity::CatalogIdentity;
+use crate::binlog::replace_history::STAMPS_MAX;
 use crate::ports::FrameRef;
+use crate::timing::PROGRESS_EVERY;
 
 /// The task yields to the other tasks of its thread after this many frames.
 const FRAMES_PER_TURN: u32 = 128;
@@ -46,7 +48,7 @@ const BETWEEN: Duration = Duration::from_millis(2);
 /// Serves the follower until the connection ends.
 pub(super) async fn serve_follow<R, W>(
     follow: Follow,
-    master: &MasterHandle,
+    master: &FollowHandle,
     reader: &mut MessageReader<R>,
     writer: &mut MessageWriter<W>,
 ) -> Result<(), LinkError>
@@ -63,14 +65,14 @@ where
         asked_at: master.args.clock.now(),
         sent: Scn::ZERO,
         entries: 0,
-        numbering: Numbering::default(),
+        catalog_identity: CatalogIdentity::default(),
         stamped: Scn::ZERO,
         stamps_known: Scn::ZERO,
         file: (0, 0),
         files: LogFiles::default(),
         aim: None,
         watermarks: HashMap::new(),
-        standing_due: Instant::now(),
+        report_due: Instant::now(),
     };
     let ended: Result<Infallible, LinkError> = tokio::select! {
         ended = credit.hear(reader) => ended,
@@ -80,7 +82,7 @@ where
 }
 
 struct FollowServer<'a, W> {
-    master: &'a MasterHandle,
+    master: &'a FollowHandle,
     credit: &'a Credit,
     writer: &'a mut MessageWriter<W>,
     newest: watch::Receiver<Scn>,
@@ -90,7 +92,7 @@ struct FollowServer<'a, W> {
     sent: Scn,
     /// Catalog entries below this id were sent.
     entries: u32,
-    numbering: Numbering,
+    catalog_identity: CatalogIdentity,
     /// The SCN of the last raised stamp that was sent, and the SCN up to which all were sent.
     stamped: Scn,
     stamps_known: Scn,
@@ -99,10 +101,10 @@ struct FollowServer<'a, W> {
     /// The list of binlog files that was sent last.
     files: LogFiles,
     /// A capture position that is ahead of `sent`. Its GTIDs are reported when `sent` reaches it.
-    aim: Option<Reached>,
+    aim: Option<CapturePosition>,
     /// The watermarks that were sent last.
     watermarks: HashMap<String, StoredWatermark>,
-    standing_due: Instant,
+    report_due: Instant,
 }
 
 impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
@@ -111,14 +113,14 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
             self.check_master()?;
             self.newest.borrow_and_update();
             match self.relation(held.as_ref()) {
-                Relation::Ahead => self.keep_waiting().await?,
-                Relation::Beginning => {
+                HistoryRelation::Ahead => self.keep_waiting().await?,
+                HistoryRelation::Beginning => {
                     let held = held.as_ref().expect("nothing is no beginning");
                     (self.sent, self.entries, self.stamped) = (held.scn, held.entries, held.scn);
-                    self.say(ToFollower::GoesOn).await?;
+                    self.say(ToFollower::Continues).await?;
                     break;
                 }
-                Relation::Other => {
+                HistoryRelation::Other => {
                     self.first_copy().await?;
                     break;
                 }
@@ -129,14 +131,14 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
         self.follow().await
     }
 
-    fn relation(&self, held: Option<&FollowerHistory>) -> Relation {
+    fn relation(&self, held: Option<&FollowerHistory>) -> HistoryRelation {
         let buffer = &self.master.args.buffer;
         let catalog = |entries: u32| {
             let all = buffer.catalog();
             let first = all.get(..entries as usize)?;
             Some(HistoryDigest::of_catalog(first.iter().map(AsRef::as_ref)))
         };
-        let heartbeat = self.master.args.board.get().heartbeat;
+        let heartbeat = self.master.args.status_cell.get().heartbeat;
         let is_current = heartbeat.is_some_and(|(written, _)| written.since(self.asked_at) > CLOCKS_APART_US);
         relation(held, buffer.newest(), is_current, |at| buffer.digest(at), catalog)
     }
@@ -144,7 +146,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
     /// Tells the follower to wait. If capture is stopped it is refused instead, or its readers would wait
     /// without a reason.
     async fn keep_waiting(&mut self) -> Result<(), LinkError> {
-        match self.master.args.board.get().standstill {
+        match self.master.args.status_cell.get().stop_reason {
             Some(reason) => Err(LinkError::CannotServe(reason)),
             None => self.say(ToFollower::NotYet).await,
         }
@@ -153,10 +155,10 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
     /// Fails if another node now captures the instance, or if this node's history was replaced.
     fn check_master(&mut self) -> Result<(), LinkError> {
         let args = &self.master.args;
-        if !self.numbering.holds(&*args.buffer) {
+        if !self.catalog_identity.holds(&*args.buffer) {
             return Err(LinkError::Closed);
         }
-        match args.board.get().captures {
+        match args.status_cell.get().captures {
             true => Ok(()),
             false => Err(LinkError::CannotServe(
                 StopCode::NodeNotReady
@@ -194,7 +196,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
     }
 
     /// Returns an image of the ledger between two transactions, and the capture position at that moment.
-    async fn image(&mut self) -> Result<(Checkpoint, Reached), LinkError> {
+    async fn image(&mut self) -> Result<(Checkpoint, CapturePosition), LinkError> {
         let args = self.master.args.clone();
         loop {
             self.check_master()?;
@@ -213,9 +215,9 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
                     return Ok((image, reached));
                 }
             }
-            if Instant::now() >= self.standing_due {
+            if Instant::now() >= self.report_due {
                 self.say(ToFollower::NotYet).await?;
-                self.standing_due = Instant::now() + PROGRESS_EVERY;
+                self.report_due = Instant::now() + PROGRESS_EVERY;
             }
             tokio::time::sleep(BETWEEN).await;
         }
@@ -224,7 +226,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
     async fn follow(&mut self) -> Result<Infallible, LinkError> {
         let mut reader = self.master.args.buffer.reader(self.sent).map_err(cannot_read)?;
         self.check_master()?;
-        self.stand().await?;
+        self.report_position().await?;
         let mut turn = 0;
         loop {
             self.newest.borrow_and_update();
@@ -235,16 +237,16 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
                 if turn % FRAMES_PER_TURN == 0 {
                     tokio::task::yield_now().await;
                 }
-                if Instant::now() >= self.standing_due {
+                if Instant::now() >= self.report_due {
                     self.check_master()?;
-                    self.stand().await?;
+                    self.report_position().await?;
                 }
             }
             self.writer.flush().await?;
             self.check_master()?;
             tokio::select! {
                 changed = self.newest.changed() => changed.map_err(|_| LinkError::Closed)?,
-                () = sleep_until(self.standing_due) => self.stand().await?,
+                () = sleep_until(self.report_due) => self.report_position().await?,
             }
         }
     }
@@ -261,7 +263,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
         if let Some(scn) = prefix.completes() {
             self.sent = scn;
             if self.aim.as_ref().is_some_and(|aim| aim.scn <= scn) {
-                self.stand().await?;
+                self.report_position().await?;
             }
         }
         Ok(())
@@ -328,7 +330,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
 
     /// Reports the position, the watermarks and the state of capture. Capture's GTIDs belong to one SCN, so
     /// they are reported only once that SCN has been sent.
-    async fn stand(&mut self) -> Result<(), LinkError> {
+    async fn report_position(&mut self) -> Result<(), LinkError> {
         let args = self.master.args.clone();
         let reached =
             self.aim.take().filter(|aim| aim.scn == self.sent).unwrap_or_else(|| args.reached.get());
@@ -342,7 +344,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
             self.queue(ToFollower::Watermarks(moved)).await?;
         }
         let horizon = args.ledger.read().horizon();
-        let status = args.board.get();
+        let status = args.status_cell.get();
         let standing = FollowedPosition {
             scn: self.sent,
             gtids,
@@ -350,11 +352,11 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
             file: status.file,
             horizon,
             reading_since: Micros::ZERO,
-            standstill: status.standstill.as_ref().map(Reason::to_tagged),
+            stop_reason: status.stop_reason.as_ref().map(Reason::to_tagged),
             legacy_watermarks,
         };
-        self.standing_due = Instant::now() + PROGRESS_EVERY;
-        self.say(ToFollower::Standing(standing)).await
+        self.report_due = Instant::now() + PROGRESS_EVERY;
+        self.say(ToFollower::Position(standing)).await
     }
 
     fn moved_watermarks(&mut self) -> Vec<WatermarkRecord> {

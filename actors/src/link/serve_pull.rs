@@ -10,30 +10,30 @@ use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
-use weft_core::catalog::{CatalogId, CatalogItem};
-use weft_core::ddl::column_history::with_histories;
-use weft_core::ddl::lineage::provenance::Provenance;
-use weft_core::instance::InstanceId;
-use weft_core::link::message::{FromServer, Pull};
-use weft_core::link::outgoing::{Outgoing, Passed, bytes_behind};
-use weft_core::mark::receipts::Receipts;
-use weft_core::schema_history::types::entry_for_target;
-use weft_core::scn::Scn;
-use weft_core::stop::{Reason, StopCode};
-use weft_core::time::Micros;
-use weft_core::transaction::RowStamp;
+use weft_core::capture::ddl::column_history::with_histories;
+use weft_core::capture::ddl::lineage::provenance::Provenance;
+use weft_core::capture::mark::receipts::Receipts;
+use weft_core::capture::schema_history::types::entry_for_target;
+use weft_core::common::catalog::{CatalogId, CatalogItem};
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::RowStamp;
+use weft_core::transport::link::message::{FromServer, Pull};
+use weft_core::transport::link::outgoing::{FilteredFrame, OutgoingPull, bytes_behind};
 
 use super::credit::Credit;
+use super::receipt_check::check_receipts;
 use super::refusal::{ASK_ANOTHER, cannot_serve, not_here};
 use super::stream::{LinkError, MessageReader, MessageWriter};
-use super::vouch::vouch_for;
 use super::{BACKLOG_BYTES, SOURCE_SILENT_MAX, SourceHandle};
-use crate::binlog::numbering::Numbering;
-use crate::binlog::when::name_lingers_until;
+use crate::binlog::buffer_search::name_lingers_until;
+use crate::binlog::catalog_identity::CatalogIdentity;
 use crate::history::{HistoryError, HistoryItem, HistoryReader};
 use crate::metrics;
-use crate::pace::PROGRESS_EVERY;
 use crate::ports::{Clock, SourceError};
+use crate::timing::PROGRESS_EVERY;
 
 /// How long a follower may take to reach the client's position, before the client is sent to another node.
 const FOLLOWER_LATE: Duration = Duration::from_secs(1);
@@ -71,8 +71,8 @@ where
         let server = PullServer {
             server_id,
             target: pull.filter.target,
-            outgoing: Outgoing::new(filter, after),
-            numbering: Numbering::default(),
+            outgoing: OutgoingPull::new(filter, after),
+            catalog_identity: CatalogIdentity::default(),
             renews_to: pull.renews_to.unwrap_or(Scn::ZERO),
             floor_said: None,
             newest: source.newest.clone(),
@@ -84,7 +84,7 @@ where
             writer,
             progress_due: Instant::now() + PROGRESS_EVERY,
             unreported: false,
-            has_vouched: false,
+            has_checked_receipts: false,
             backlog_bytes: 0,
         };
         server.run().await
@@ -133,9 +133,9 @@ struct PullServer<'a, W> {
     /// The server id that was sent to the client.
     server_id: u32,
     target: InstanceId,
-    outgoing: Outgoing,
+    outgoing: OutgoingPull,
     /// The catalog from which entries were sent to the client.
-    numbering: Numbering,
+    catalog_identity: CatalogIdentity,
     /// See [`Pull::renews_to`].
     renews_to: Scn,
     /// The last floor that was sent to the client, with the SCN at which it applies.
@@ -151,7 +151,7 @@ struct PullServer<'a, W> {
     /// The position has moved past frames that were not sent, so the client needs a progress message.
     unreported: bool,
     /// The client's receipts were checked.
-    has_vouched: bool,
+    has_checked_receipts: bool,
     /// The bytes read since the pull last reached the end of the buffer, or last reported a backlog.
     backlog_bytes: u64,
 }
@@ -170,7 +170,7 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
             let next =
                 if is_refilling { self.meanwhile(history.next()).await? } else { history.next().await };
             if is_refilling && next.is_ok() {
-                self.check_numbering()?;
+                self.check_catalog_identity()?;
             }
             match next {
                 Ok(HistoryItem::Frame(frame)) => self.pass(&frame).await?,
@@ -196,7 +196,7 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
     async fn open(&mut self, history: &mut HistoryReader) -> Result<(), LinkError> {
         self.newest.borrow_and_update();
         let opened = history.open_buffer();
-        self.check_numbering()?;
+        self.check_catalog_identity()?;
         match opened {
             Ok(()) => Ok(()),
             Err(error) => self.fall_back(history, error).await,
@@ -234,7 +234,7 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
             }
         };
         // If capture is stopped, that must be fixed first, and its reason contains the advice.
-        let cause = self.source.starts.standstill().unwrap_or(cause);
+        let cause = self.source.starts.stop_reason().unwrap_or(cause);
         let code = if cause.is_gap() { StopCode::BufferOverrun } else { StopCode::HistoryUnavailable };
         let text = format!("the event buffer no longer has the changes after SCN {after}");
         LinkError::CannotServe(code.because(cause.text).context(text))
@@ -252,8 +252,8 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
     }
 
     /// Closes the connection if the catalog was replaced. The client reconnects at once, and forgets its entries.
-    fn check_numbering(&mut self) -> Result<(), LinkError> {
-        if self.numbering.holds(&*self.source.buffer) { Ok(()) } else { Err(LinkError::Closed) }
+    fn check_catalog_identity(&mut self) -> Result<(), LinkError> {
+        if self.catalog_identity.holds(&*self.source.buffer) { Ok(()) } else { Err(LinkError::Closed) }
     }
 
     /// A follower may lag slightly behind a client that last read from the serving node.
@@ -276,7 +276,7 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
         }
         self.writer.flush().await?;
         // A stop is reported only now, because the changes that were captured before it are still valid.
-        if let Some(reason) = self.source.starts.standstill() {
+        if let Some(reason) = self.source.starts.stop_reason() {
             return Err(LinkError::CannotServe(reason));
         }
         self.check_follower()?;
@@ -327,19 +327,20 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
     }
 
     /// The client may have more than this node has captured yet. Its receipts are checked as soon as the node is past them.
-    async fn vouch(&mut self) -> Result<(), LinkError> {
+    async fn check_receipts_once(&mut self) -> Result<(), LinkError> {
         let (source, credit) = (self.source, self.credit);
-        let is_due = |receipts: &&Receipts| !self.has_vouched && source.buffer.newest() >= receipts.newest();
+        let is_due =
+            |receipts: &&Receipts| !self.has_checked_receipts && source.buffer.newest() >= receipts.newest();
         if let Some(receipts) = credit.receipts.get().filter(is_due) {
-            self.meanwhile(vouch_for(receipts, source)).await??;
-            self.check_numbering()?;
-            self.has_vouched = true;
+            self.meanwhile(check_receipts(receipts, source)).await??;
+            self.check_catalog_identity()?;
+            self.has_checked_receipts = true;
         }
         Ok(())
     }
 
     async fn pass(&mut self, frame: &Bytes) -> Result<(), LinkError> {
-        self.vouch().await?;
+        self.check_receipts_once().await?;
         self.backlog_bytes += frame.len() as u64;
         if self.backlog_bytes >= BACKLOG_BYTES {
             self.backlog_bytes = 0;
@@ -361,7 +362,7 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
                     .because(format!("a transaction in the event buffer cannot be read: {cause}")),
             )
         })?;
-        let Passed { frame, catalog, heartbeat, rows_filtered } = passed;
+        let FilteredFrame { frame, catalog, heartbeat, rows_filtered } = passed;
         if rows_filtered > 0 {
             self.counters.rows_filtered.increment(rows_filtered);
         }
@@ -409,7 +410,7 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
         };
         for some in ids.chunks(ENTRIES_PER_TURN) {
             let entries = some.iter().map(entry).collect::<Result<_, LinkError>>()?;
-            self.check_numbering()?;
+            self.check_catalog_identity()?;
             self.writer.queue(&FromServer::Catalog(entries)).await?;
             if some.len() == ENTRIES_PER_TURN {
                 self.writer.flush().await?;
@@ -420,10 +421,10 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
     }
 
     async fn progress(&mut self) -> Result<(), LinkError> {
-        let said = self.outgoing.floor.said();
-        if let Some((scn, floor)) = said.filter(|_| said != self.floor_said) {
+        let announced = self.outgoing.floor.announced();
+        if let Some((scn, floor)) = announced.filter(|_| announced != self.floor_said) {
             self.writer.queue(&FromServer::Floor { scn, floor }).await?;
-            self.floor_said = said;
+            self.floor_said = announced;
         }
         if let Some(floor) = self.source.starts.passed_on(&self.channel, self.target) {
             self.outgoing.floor.ask(self.clock.now(), floor);

@@ -6,19 +6,19 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
-use weft_core::link::handshake::{Own, accept, accept_protocol};
-use weft_core::link::message::{FromClient, FromServer, Hello, Purpose};
-use weft_core::stop::{Reason, StopCode};
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::transport::link::handshake::{LocalIdentity, accept, accept_protocol};
+use weft_core::transport::link::message::{FromClient, FromServer, Hello, Purpose};
 
 use super::Sources;
 use super::calls::serve_calls;
 use super::serve_follow::serve_follow;
 use super::serve_pull::serve_pull;
 use super::stream::{LinkError, MessageReader, MessageWriter, hear};
-use crate::caught::caught;
 use crate::metrics;
-use crate::pace::DEAD_AFTER;
-use crate::ports::{Answers, Clock};
+use crate::panics::catch_panic;
+use crate::ports::{CallHandler, Clock};
+use crate::timing::DEAD_AFTER;
 
 /// The size limit of a hello. Its filters may name many tables.
 const HELLO_BYTES_MAX: u32 = 4 << 20;
@@ -30,13 +30,13 @@ const REFUSAL_READ_MAX: Duration = Duration::from_secs(2);
 /// What a node serves to its peers.
 #[derive(Clone)]
 pub struct LinkServer {
-    pub own: Own,
+    pub own: LocalIdentity,
     pub sources: Arc<dyn Sources>,
     pub clock: Arc<dyn Clock>,
     /// The node's own part of `/v1/status`, as JSON.
     pub status: Arc<dyn Fn() -> String + Send + Sync>,
     /// Handles the calls of other nodes. With `None`, calls are refused.
-    pub answers: Option<Arc<dyn Answers>>,
+    pub answers: Option<Arc<dyn CallHandler>>,
 }
 
 impl LinkServer {
@@ -53,7 +53,7 @@ impl LinkServer {
         let mut reader = MessageReader::new(read, HELLO_BYTES_MAX);
         let mut writer = MessageWriter::new(write);
         // A panic is reported to the client, which would otherwise take it for a network problem.
-        let outcome = caught(self.converse(&mut reader, &mut writer)).await.unwrap_or_else(|panicked| {
+        let outcome = catch_panic(self.converse(&mut reader, &mut writer)).await.unwrap_or_else(|panicked| {
             let node = &self.own.node;
             Err(LinkError::CannotServe(Reason::internal(
                 format!("serving a request on node {node}"),

@@ -8,13 +8,15 @@ use ::metrics::Counter;
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
-use weft_core::link::codec::{CodecError, Decoder, Encoder, LinkMessage, PREAMBLE_BYTES, read_preamble};
-use weft_core::link::handshake::HandshakeRefusal;
-use weft_core::link::message::{FromClient, FromServer};
-use weft_core::link::pack::{Packer, Unpacker};
-use weft_core::stop::Reason;
+use weft_core::common::stop::Reason;
+use weft_core::transport::link::codec::{
+    CodecError, Decoder, Encoder, LinkMessage, PREAMBLE_BYTES, read_preamble,
+};
+use weft_core::transport::link::compression::{LinkCompressor, LinkDecompressor};
+use weft_core::transport::link::handshake::HandshakeRefusal;
+use weft_core::transport::link::message::{FromClient, FromServer};
 
-use crate::pace::DEAD_AFTER;
+use crate::timing::DEAD_AFTER;
 
 const READ_BYTES: usize = 64 << 10;
 /// Messages are buffered up to this size before they are written.
@@ -50,7 +52,7 @@ pub struct MessageReader<R> {
     buffer: BytesMut,
     decoder: Decoder,
     /// It is set once the input is compressed.
-    unpacker: Option<Box<Unpacker>>,
+    unpacker: Option<Box<LinkDecompressor>>,
     bytes_read: u64,
 }
 
@@ -142,7 +144,7 @@ pub struct MessageWriter<W> {
 /// Compresses the output if required, and counts its bytes.
 struct WireEncoder {
     /// With `None`, the output is not compressed.
-    packer: Option<Packer>,
+    packer: Option<LinkCompressor>,
     packed: Vec<u8>,
     before: Counter,
     after: Counter,
@@ -157,7 +159,8 @@ impl<W: AsyncWrite + Unpin> MessageWriter<W> {
     /// after compression. The buffer must be empty.
     pub fn set_line(&mut self, packed: bool, before: Counter, after: Counter) {
         debug_assert!(self.out.is_empty(), "what was gathered is read as it is");
-        self.line = Some(WireEncoder { packer: packed.then(Packer::new), packed: Vec::new(), before, after });
+        self.line =
+            Some(WireEncoder { packer: packed.then(LinkCompressor::new), packed: Vec::new(), before, after });
     }
 
     /// Buffers raw bytes. It is used for the preamble.

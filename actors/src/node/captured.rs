@@ -10,38 +10,38 @@ use futures::future::BoxFuture;
 use ractor::{Actor, ActorRef};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-use weft_core::binlog::primary::{Candidate, LastCaptured};
-use weft_core::binlog::resume::CapturedServer;
-use weft_core::buffer::row_filter::RowFilter;
-use weft_core::instance::InstanceId;
-use weft_core::scn::Scn;
-use weft_core::stop::Reason;
-use weft_core::time::Micros;
+use weft_core::capture::binlog::primary::{Candidate, LastCaptured};
+use weft_core::capture::binlog::resume::CapturedServer;
+use weft_core::capture::buffer::row_filter::RowFilter;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::Reason;
+use weft_core::common::time::Micros;
 
-use super::supervisor::{Child, ChildKind, TellDead};
+use super::supervisor::{Child, ChildKind, ReportCrash};
 use crate::binlog::actor::{Replicator, ReplicatorMessage};
 use crate::binlog::args::ReplicatorArgs;
 use crate::binlog::follow::actor::Follower;
 use crate::binlog::follow::args::FollowerArgs;
 use crate::binlog::metrics::SourceGauges;
-use crate::binlog::names;
-use crate::binlog::refill::FromSource;
-use crate::board::Board;
-use crate::link::{MasterHandle, SourceHandle, Sources, StartPositions};
+use crate::binlog::refill::BinlogRefill;
+use crate::binlog::table_name_case;
+use crate::direction_report::status::DirectionStatus;
+use crate::link::{FollowHandle, SourceHandle, SourceState, Sources};
 use crate::ports::SourceError;
-use crate::report::status::DirectionStatus;
+use crate::shared_cell::SharedCell;
 
 /// How long a request waits for a newly started node to store a channel's start, before it is refused.
 const START_PATIENCE: Duration = Duration::from_secs(1);
 const START_LOOK: Duration = Duration::from_millis(5);
 
 /// An instance whose binlog this node captures, or follows.
-pub struct Captured {
+pub struct CapturedInstance {
     /// The full name of the instance.
     pub name: String,
     pub args: Arc<ReplicatorArgs>,
     /// See [`SourceHandle::backlog_sent`].
-    pub(super) backlog_sent: Board<Micros>,
+    pub(super) backlog_sent: SharedCell<Micros>,
     inbound: Inbound,
     relays: Arc<Relays>,
     running: Arc<Mutex<Option<ActorRef<ReplicatorMessage>>>>,
@@ -55,24 +55,24 @@ pub type InboundDirection = (String, String);
 
 /// The directions into an instance, with their status. Ledger entries do not expire before these have passed
 /// them.
-pub type Inbound = Arc<Mutex<Vec<(InboundDirection, Board<DirectionStatus>)>>>;
+pub type Inbound = Arc<Mutex<Vec<(InboundDirection, SharedCell<DirectionStatus>)>>>;
 
 /// For each outgoing channel and target, the inbound directions whose changes the instance relays to that
 /// target.
 pub type Relays = HashMap<(String, InstanceId), Vec<InboundDirection>>;
 
-impl Captured {
+impl CapturedInstance {
     /// `master` is the sender for the receiver in `following`.
     pub fn new(
         following: FollowerArgs,
         master: watch::Sender<Option<String>>,
         inbound: Inbound,
         relays: Relays,
-    ) -> Captured {
-        Captured {
+    ) -> CapturedInstance {
+        CapturedInstance {
             name: following.capture.instance.clone(),
             args: following.capture.clone(),
-            backlog_sent: Board::default(),
+            backlog_sent: SharedCell::default(),
             inbound,
             relays: Arc::new(relays),
             running: Arc::default(),
@@ -82,8 +82,8 @@ impl Captured {
     }
 
     /// Registers a direction into the instance.
-    pub fn has_inbound(&self, from: InboundDirection, board: Board<DirectionStatus>) {
-        self.inbound.lock().unwrap_or_else(PoisonError::into_inner).push((from, board));
+    pub fn has_inbound(&self, from: InboundDirection, status_cell: SharedCell<DirectionStatus>) {
+        self.inbound.lock().unwrap_or_else(PoisonError::into_inner).push((from, status_cell));
     }
 
     /// The replicator as the supervisor starts it.
@@ -92,7 +92,7 @@ impl Captured {
         Child {
             kind: ChildKind::Replicator,
             name: self.name.clone(),
-            tell_dead: self.tell_dead(),
+            report_crash: self.report_crash(),
             start: Arc::new(move |supervisor| {
                 let (args, running) = (args.clone(), running.clone());
                 async move {
@@ -121,7 +121,7 @@ impl Captured {
         Child {
             kind: ChildKind::Follower,
             name: self.name.clone(),
-            tell_dead: self.tell_dead(),
+            report_crash: self.report_crash(),
             start: Arc::new(move |supervisor| {
                 let args = args.clone();
                 async move { Ok(Actor::spawn_linked(None, Follower, args, supervisor).await?.0.get_cell()) }
@@ -131,12 +131,12 @@ impl Captured {
     }
 
     /// Reports a crashed actor as a local failure, so that another node takes over and readers go there.
-    fn tell_dead(&self) -> TellDead {
+    fn report_crash(&self) -> ReportCrash {
         let args = self.args.clone();
         Arc::new(move |why, _| {
-            args.board.update(|status| {
+            args.status_cell.update(|status| {
                 (status.running, status.fails_here) = (false, true);
-                (status.reason, status.standstill) = (Some(why.clone()), Some(why.clone()));
+                (status.reason, status.stop_reason) = (Some(why.clone()), Some(why.clone()));
             });
             show(&args);
         })
@@ -170,10 +170,10 @@ impl Captured {
         }
     }
 
-    fn master_handle(&self) -> MasterHandle {
+    fn follow_handle(&self) -> FollowHandle {
         let inbound = self.inbound.lock().unwrap_or_else(PoisonError::into_inner);
         let names = inbound.iter().map(|((channel, from), _)| format!("{channel}:{from}>{}", self.name));
-        MasterHandle {
+        FollowHandle {
             args: self.args.clone(),
             watermarks: self.following.watermarks.clone(),
             inbound: names.collect(),
@@ -184,12 +184,12 @@ impl Captured {
         SourceHandle {
             buffer: self.args.buffer.clone(),
             newest: self.args.newest.subscribe(),
-            starts: Arc::new(Starts {
+            starts: Arc::new(CapturedSourceState {
                 args: self.args.clone(),
                 inbound: self.inbound.clone(),
                 relays: self.relays.clone(),
             }),
-            refill: Arc::new(FromSource::new(self.args.clone())),
+            refill: Arc::new(BinlogRefill::new(self.args.clone())),
             ledger: self.args.ledger.clone(),
             trace: self.args.trace.clone(),
             backlog_sent: self.backlog_sent.clone(),
@@ -209,39 +209,39 @@ pub fn inbound_time(inbound: Inbound) -> Arc<dyn Fn() -> Micros + Send + Sync> {
 
 /// Time up to which the chosen directions have all applied.
 fn passed_time(inbound: &Inbound, chosen: impl Fn(&InboundDirection) -> bool) -> Micros {
-    let boards = inbound.lock().unwrap_or_else(PoisonError::into_inner);
-    let chosen = boards.iter().filter(|(name, _)| chosen(name));
-    chosen.map(|(_, board)| board.get().passed_time).min().unwrap_or(Micros(u64::MAX))
+    let statuses = inbound.lock().unwrap_or_else(PoisonError::into_inner);
+    let chosen = statuses.iter().filter(|(name, _)| chosen(name));
+    chosen.map(|(_, status_cell)| status_cell.get().passed_time).min().unwrap_or(Micros(u64::MAX))
 }
 
 /// The sources that the peer link serves: to channels, and to followers.
-pub struct Served(HashMap<String, (Arc<SourceHandle>, Arc<MasterHandle>)>);
+pub struct ServedSources(HashMap<String, (Arc<SourceHandle>, Arc<FollowHandle>)>);
 
-impl Served {
-    pub fn of<'a>(captured: impl IntoIterator<Item = &'a Arc<Captured>>) -> Served {
-        let handles = |one: &Arc<Captured>| (Arc::new(one.handle()), Arc::new(one.master_handle()));
-        Served(captured.into_iter().map(|one| (one.name.clone(), handles(one))).collect())
+impl ServedSources {
+    pub fn of<'a>(captured: impl IntoIterator<Item = &'a Arc<CapturedInstance>>) -> ServedSources {
+        let handles = |one: &Arc<CapturedInstance>| (Arc::new(one.handle()), Arc::new(one.follow_handle()));
+        ServedSources(captured.into_iter().map(|one| (one.name.clone(), handles(one))).collect())
     }
 }
 
-impl Sources for Served {
+impl Sources for ServedSources {
     fn source(&self, full_name: &str) -> Option<Arc<SourceHandle>> {
         self.0.get(full_name).map(|(source, _)| source.clone())
     }
 
-    fn master(&self, full_name: &str) -> Option<Arc<MasterHandle>> {
+    fn master(&self, full_name: &str) -> Option<Arc<FollowHandle>> {
         self.0.get(full_name).map(|(_, master)| master.clone())
     }
 }
 
 /// Answers the questions of pulls from the state of capture.
-struct Starts {
+struct CapturedSourceState {
     args: Arc<ReplicatorArgs>,
     inbound: Inbound,
     relays: Arc<Relays>,
 }
 
-impl StartPositions for Starts {
+impl SourceState for CapturedSourceState {
     fn channel_start<'a>(&'a self, channel: &'a str) -> BoxFuture<'a, Result<Scn, SourceError>> {
         async move {
             // A starting node stores it within a moment, which is quicker than a reconnection.
@@ -252,7 +252,7 @@ impl StartPositions for Starts {
                     Some(Err(why)) => return Err(SourceError::Refused(why)),
                     None => {}
                 }
-                if let Some(why) = self.standstill() {
+                if let Some(why) = self.stop_reason() {
                     return Err(SourceError::Refused(why));
                 }
                 if asked.elapsed() > START_PATIENCE {
@@ -273,7 +273,7 @@ impl StartPositions for Starts {
     }
 
     fn filter(&self, filter: RowFilter) -> BoxFuture<'_, Result<RowFilter, SourceError>> {
-        names::filter(&self.args, filter).boxed()
+        table_name_case::filter(&self.args, filter).boxed()
     }
 
     /// Only the serving node asks, so the reply comes from the server that is captured.
@@ -290,7 +290,7 @@ impl StartPositions for Starts {
 
     /// Until the server has replied, it is assumed to be the one that was captured last.
     fn server_id(&self) -> u32 {
-        match self.args.board.get().server_id {
+        match self.args.status_cell.get().server_id {
             0 => CapturedServer::newest_of(&self.args.buffer.catalog()).map_or(0, |server| server.server_id),
             server_id => server_id,
         }
@@ -302,14 +302,14 @@ impl StartPositions for Starts {
     }
 
     fn follows(&self) -> bool {
-        !self.args.board.get().captures
+        !self.args.status_cell.get().captures
     }
 
-    fn standstill(&self) -> Option<Reason> {
+    fn stop_reason(&self) -> Option<Reason> {
         self.args
-            .board
+            .status_cell
             .get()
-            .standstill
+            .stop_reason
             .map(|reason| reason.context(format!("the binlog of {} is not being read", self.args.instance)))
     }
 }

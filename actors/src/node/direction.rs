@@ -8,23 +8,23 @@ use std::time::Duration;
 use futures::FutureExt;
 use ractor::{Actor, ActorRef, RpcReplyPort};
 use tokio::sync::watch;
-use weft_core::hold::line::LineId;
-use weft_core::instance::DirectionName;
-use weft_core::scn::Scn;
-use weft_core::site::SiteState;
-use weft_core::stop::Reason;
-use weft_core::tables::TableName;
+use weft_core::apply::hold::queue::QueueId;
+use weft_core::cluster::site::SiteState;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::Reason;
+use weft_core::common::tables::TableName;
 
 use super::supervisor::{Child, ChildKind};
-use crate::board::Board;
 use crate::direction::actor::Direction;
 use crate::direction::args::DirectionArgs;
 use crate::direction::chunks::CopySignals;
 use crate::direction::message::{Command, DirectionMessage};
 use crate::direction::objects::{self, CopiedObjects};
+use crate::direction_report::status::DirectionStatus;
+use crate::direction_report::status::Phase;
 use crate::ports::{Target, TargetError};
-use crate::report::status::DirectionStatus;
-use crate::report::status::Phase;
+use crate::shared_cell::SharedCell;
 
 /// A direction that this node applies.
 pub struct RunningDirection {
@@ -32,7 +32,7 @@ pub struct RunningDirection {
     /// Full names of the instances.
     pub from: String,
     pub to: String,
-    pub board: Board<DirectionStatus>,
+    pub status_cell: SharedCell<DirectionStatus>,
     pub copy: Arc<CopySignals>,
     args: Arc<DirectionArgs>,
     paused: watch::Sender<bool>,
@@ -46,7 +46,7 @@ impl RunningDirection {
             channel: args.channel.clone(),
             from: args.source.clone(),
             to: args.target_name.clone(),
-            board: args.board.clone(),
+            status_cell: args.status_cell.clone(),
             copy: args.copy.clone(),
             args: Arc::new(args),
             paused,
@@ -83,9 +83,9 @@ impl RunningDirection {
         Child {
             kind: ChildKind::Channel,
             name: self.args.direction(),
-            tell_dead: Arc::new(move |why, after| {
+            report_crash: Arc::new(move |why, after| {
                 *left.lock().unwrap_or_else(PoisonError::into_inner) = None;
-                tell_dead(&dead, why, after);
+                report_crash(&dead, why, after);
             }),
             start: Arc::new(move |supervisor| {
                 let (args, running) = (args.clone(), running.clone());
@@ -118,7 +118,7 @@ impl RunningDirection {
     ///
     /// # Errors
     /// Why not all of them were passed.
-    pub async fn pass_statements(&self, line: LineId, statements: Vec<Scn>) -> Result<(), String> {
+    pub async fn pass_statements(&self, line: QueueId, statements: Vec<Scn>) -> Result<(), String> {
         self.call(|reply| DirectionMessage::PassStatements(line, statements, reply)).await
     }
 
@@ -137,7 +137,7 @@ impl RunningDirection {
 
     /// Whether the direction is stopped because changes were lost.
     pub fn is_at_gap(&self) -> bool {
-        self.board.get().is_at_gap()
+        self.status_cell.get().is_at_gap()
     }
 
     /// Whether the direction is running and has reached `tip`. If it is stopped at a gap, it skips to `tip`.
@@ -145,7 +145,7 @@ impl RunningDirection {
     /// # Errors
     /// Why the skip failed.
     pub async fn reach(&self, tip: Scn) -> Result<bool, String> {
-        let status = self.board.get();
+        let status = self.status_cell.get();
         // Only a refusal by the source justifies a skip. The reason may be left over from a gap in the
         // target's capture.
         if status.is_at_gap() && status.is_refused && status.watermark < Some(tip) {
@@ -172,7 +172,7 @@ impl RunningDirection {
     /// Resets the status and the metrics after the actor has stopped.
     pub fn stopped(&self) {
         *self.running.lock().unwrap_or_else(PoisonError::into_inner) = None;
-        self.board.update(|status| *status = DirectionStatus::default());
+        self.status_cell.update(|status| *status = DirectionStatus::default());
         self.args.metrics.rest();
     }
 
@@ -182,10 +182,10 @@ impl RunningDirection {
 }
 
 /// Shows the direction as stopped after its actor has crashed, with a lag that grows with the clock.
-fn tell_dead(args: &DirectionArgs, why: &Reason, after: Duration) {
-    args.board.update(|status| {
+fn report_crash(args: &DirectionArgs, why: &Reason, after: Duration) {
+    args.status_cell.update(|status| {
         (status.phase, status.reason, status.note) = (Phase::Stopped, Some(why.clone()), None);
         status.lag_us += after.as_micros() as u64;
     });
-    args.metrics.show(&args.board.get(), args.clock.now());
+    args.metrics.show(&args.status_cell.get(), args.clock.now());
 }

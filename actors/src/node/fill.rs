@@ -7,10 +7,10 @@ use futures::{StreamExt, TryStreamExt};
 use ractor::rpc::CallResult;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
-use weft_core::copy::chunk::{Chunk, ChunkSize, KeyCursor};
-use weft_core::copy::reload::{KEPT_BYTES_MAX, ReloadEnd, SnapshotPart};
-use weft_core::delivery::Delivery;
-use weft_core::tables::TableName;
+use weft_core::apply::copy::chunk::{Chunk, ChunkSize, KeyCursor};
+use weft_core::apply::copy::reload::{BUFFERED_BYTES_MAX, ReloadEnd, SnapshotPart};
+use weft_core::common::tables::TableName;
+use weft_core::transport::delivery::Delivery;
 
 use super::direction::RunningDirection;
 use crate::direction::chunks::ChunkOutcome;
@@ -69,7 +69,7 @@ pub struct FilledChunk {
     pub next: Option<KeyCursor>,
     pub read: u64,
     pub inserted: u64,
-    /// See [`Report::rows_in_doubt`](weft_core::sink::step::Report::rows_in_doubt).
+    /// See [`Report::rows_in_doubt`](weft_core::apply::applier::step::Report::rows_in_doubt).
     pub in_doubt: u64,
 }
 
@@ -84,11 +84,11 @@ pub fn fill<'a>(
         let Some(query) = query else { return Ok(None) };
         let actor = direction.actor().ok_or_else(not_running)?;
         let opened = actor.call(|reply| DirectionMessage::OpenChunk(query.table.clone(), reply), None).await;
-        let Ok(CallResult::Success((life, id, outcome))) = opened else { return Err(not_running()) };
+        let Ok(CallResult::Success((incarnation, id, outcome))) = opened else { return Err(not_running()) };
         let chunk = source.read(query.clone()).await?;
         let (next, read, size) = (chunk.rows.next.clone(), chunk.rows.count, size_max.behind(&chunk.rows));
         let delivery = Box::new(delivery_of(chunk)?);
-        actor.cast(DirectionMessage::Chunk(life, id, delivery)).map_err(|_| not_running())?;
+        actor.cast(DirectionMessage::Chunk(incarnation, id, delivery)).map_err(|_| not_running())?;
         let following = next.clone().map(|key| ChunkQuery { after: Some(key), size, ..query });
         Ok(Some((written(outcome, next, read), following)))
     });
@@ -101,7 +101,7 @@ fn delivery_of(chunk: Chunk) -> Result<Delivery, CopyError> {
     })
 }
 
-/// [Replaces](weft_core::copy::reload) all rows of a table without a key. `snapshots` returns the first part
+/// [Replaces](weft_core::apply::copy::reload) all rows of a table without a key. `snapshots` returns the first part
 /// of a new snapshot for `first`. `count` is called with the number of rows in each part.
 ///
 /// # Errors
@@ -135,7 +135,7 @@ pub async fn reload(
         ReloadEnd::TooManyChanges => Err(CopyError::Waits(format!(
             "the table has no primary key, and more than {} MiB of it changed while it was being copied; add a primary key, \
              or copy it when it is less busy",
-            KEPT_BYTES_MAX >> 20
+            BUFFERED_BYTES_MAX >> 20
         ))),
     }
 }

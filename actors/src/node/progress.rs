@@ -1,20 +1,20 @@
-//! Builds the [progress reports](weft_core::feed::failover::report) that an instance writes with its
+//! Builds the [progress reports](weft_core::outputs::feed::failover::report) that an instance writes with its
 //! heartbeats. They record how far it has applied the other sites' changes, so that a feed reader can move
 //! between sites.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
 
-use weft_core::binlog::classify::ALL_TABLES;
-use weft_core::binlog::resume::CapturedServer;
-use weft_core::feed::failover::report::{ProgressReport, SourceProgress, to_rows};
-use weft_core::instance::InstanceId;
-use weft_core::scn::Scn;
-use weft_core::tables::{NameCase, TableFilter, TableName, may_be_chosen};
+use weft_core::capture::binlog::classify::ALL_TABLES;
+use weft_core::capture::binlog::resume::CapturedServer;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::{NameCase, TableFilter, TableName, may_be_chosen};
+use weft_core::outputs::feed::failover::report::{ProgressReport, SourceProgress, to_rows};
 
 use super::captured::{Inbound, InboundDirection};
+use crate::direction_report::status::DirectionStatus;
 use crate::ports::EventBuffer;
-use crate::report::status::DirectionStatus;
 
 /// What the reports of one instance are about.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -40,11 +40,12 @@ impl ProgressReporter {
         // This is read first, so that everything up to it was committed before the directions are examined.
         let Some(captured) = self.buffer.newest() else { return Vec::new() };
         let server_id = CapturedServer::newest_of(&self.buffer.catalog()).map(|server| server.server_id);
-        let boards = self.inbound.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let statuses = self.inbound.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let mut sources: BTreeMap<&str, Option<SourceProgress>> = BTreeMap::new();
         let mut heard = Vec::new();
         for name in &self.scope.directions {
-            let status = boards.iter().find(|(known, _)| known == name).map(|(_, board)| board.get());
+            let status =
+                statuses.iter().find(|(known, _)| known == name).map(|(_, status_cell)| status_cell.get());
             // A promoted server may lack what the direction applied to the one before it.
             let progress = status
                 .as_ref()
@@ -95,7 +96,7 @@ impl ReportScope {
 
 #[cfg(test)]
 mod tests {
-    use weft_core::hold::line::LineId;
+    use weft_core::apply::hold::queue::QueueId;
 
     use super::*;
 
@@ -109,7 +110,7 @@ mod tests {
         assert_eq!(applied(&status), None);
         status.extent.bounds = Some((scn(500), scn(600)));
         assert_eq!(applied(&status), Some(scn(500)));
-        status.extent.parted.push((LineId(1), scn(300)));
+        status.extent.parted.push((QueueId(1), scn(300)));
         assert_eq!(applied(&status), Some(scn(300)));
         status.extent.is_copying = true;
         assert_eq!(applied(&status), None);

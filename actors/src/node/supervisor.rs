@@ -13,7 +13,7 @@
 //! | Direction | The direction is shown as stopped, with the reason and a growing lag. |
 //! | Shard | Its [`direction`](crate::direction) recovers from the marks. |
 //! | Conflict resolver | The last write wins, and open conflicts stay open. |
-//! | The supervisor itself | Its [`Post`](super::post::Post) restarts all actors. |
+//! | The supervisor itself | Its [`InstanceWorker`](super::instance_worker::InstanceWorker) restarts all actors. |
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -23,17 +23,17 @@ use ::metrics::Counter;
 use futures::future::BoxFuture;
 use ractor::{Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, SpawnErr, SupervisionEvent};
 use tokio::time::Instant;
-use weft_core::stop::{Reason, StopCode};
+use weft_core::common::stop::{Reason, StopCode};
 
 use crate::metrics;
-use crate::pace::Backoff;
+use crate::timing::Backoff;
 
 /// Starts a child under the supervisor's cell.
 pub type StartChild = Arc<dyn Fn(ActorCell) -> BoxFuture<'static, Result<ActorCell, SpawnErr>> + Send + Sync>;
 
 /// Shows in the status and the metrics that a child is dead, and why. It is called at the crash, and then
 /// every second until the child runs. The duration is the time since the previous call.
-pub type TellDead = Arc<dyn Fn(&Reason, Duration) + Send + Sync>;
+pub type ReportCrash = Arc<dyn Fn(&Reason, Duration) + Send + Sync>;
 
 /// An actor that the supervisor starts and restarts.
 #[derive(Clone)]
@@ -42,7 +42,7 @@ pub struct Child {
     /// The name of its instance or direction, for logs.
     pub name: String,
     pub start: StartChild,
-    pub tell_dead: TellDead,
+    pub report_crash: ReportCrash,
 }
 
 /// What a child does.
@@ -51,7 +51,7 @@ pub enum ChildKind {
     Replicator,
     Follower,
     Channel,
-    Referee,
+    Resolver,
 }
 
 impl ChildKind {
@@ -61,7 +61,7 @@ impl ChildKind {
             ChildKind::Replicator => "replicator",
             ChildKind::Follower => "follower",
             ChildKind::Channel => "channel",
-            ChildKind::Referee => "referee",
+            ChildKind::Resolver => "referee",
         }
     }
 }
@@ -78,7 +78,7 @@ pub enum SupervisorMessage {
 const PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// Crashes longer ago than this do not lengthen the pause.
-const OF_LATE: Duration = Duration::from_secs(600);
+const RECENT_CRASHES_WITHIN: Duration = Duration::from_secs(600);
 const TICK: Duration = Duration::from_secs(1);
 
 pub struct Supervisor;
@@ -124,7 +124,7 @@ impl Actor for Supervisor {
                 Ok(()) => drop(state.dead.remove(&index)),
                 Err(error) => state.died(&myself, index, &error.to_string()),
             },
-            SupervisorMessage::Tick => state.tell_dead(),
+            SupervisorMessage::Tick => state.report_crash(),
         }
         Ok(())
     }
@@ -159,9 +159,9 @@ impl SupervisorState {
     }
 
     fn died(&mut self, myself: &ActorRef<SupervisorMessage>, index: usize, error: &str) {
-        let Child { kind, name, tell_dead, .. } = &self.children[index];
+        let Child { kind, name, report_crash, .. } = &self.children[index];
         let deaths = &mut self.deaths[index];
-        deaths.retain(|at| at.elapsed() < OF_LATE);
+        deaths.retain(|at| at.elapsed() < RECENT_CRASHES_WITHIN);
         deaths.push(Instant::now());
         let pause = pause_after(deaths.len());
         deaths_of(*kind).increment(1);
@@ -180,13 +180,13 @@ impl SupervisorState {
             error.replace(['\n', '\r'], " "),
             pause.as_secs()
         ));
-        tell_dead(&why, Duration::ZERO);
+        report_crash(&why, Duration::ZERO);
         self.dead.insert(index, why);
         myself.send_after(pause, move || SupervisorMessage::Restart(index));
     }
 
-    fn tell_dead(&self) {
-        self.dead.iter().for_each(|(index, why)| (self.children[*index].tell_dead)(why, TICK));
+    fn report_crash(&self) {
+        self.dead.iter().for_each(|(index, why)| (self.children[*index].report_crash)(why, TICK));
     }
 }
 
@@ -259,7 +259,7 @@ mod tests {
                 async move { Ok(Actor::spawn_linked(None, Mortal, deaths, supervisor).await?.0.get_cell()) }
                     .boxed()
             }),
-            tell_dead: Arc::new(move |why, after| {
+            report_crash: Arc::new(move |why, after| {
                 said.lock().expect("no holder of the lock panics").push((why.clone(), after));
             }),
         };

@@ -7,28 +7,28 @@ use futures::FutureExt;
 use metrics_exporter_prometheus::PrometheusBuilder;
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef};
 use tokio::sync::watch;
-use weft_core::stop::StopCode;
-use weft_core::time::Micros;
+use weft_core::common::stop::StopCode;
+use weft_core::common::time::Micros;
 
-use super::captured::{Captured, Inbound, Relays};
-use super::post::{Post, Role};
+use super::captured::{CapturedInstance, Inbound, Relays};
+use super::instance_worker::{InstanceWorker, Role};
 use super::supervisor::{Child, ChildKind};
 use crate::binlog::follow::args::FollowerArgs;
-use crate::board::Board;
 use crate::ports::Peers;
+use crate::shared_cell::SharedCell;
 use crate::testing::buffer::ModelBuffer;
 use crate::testing::peers::BreakingPeers;
 use crate::testing::site::{INSTANCE, SiteNode, SitePipes};
 use crate::testing::store::ModelStore;
 
-fn post() -> Post {
-    post_of(
+fn worker() -> InstanceWorker {
+    worker_of(
         &SiteNode::start("a", Arc::new(ModelBuffer::default()), ModelStore::default()),
         Arc::new(SitePipes::default()),
     )
 }
 
-fn post_of(node: &SiteNode, peers: Arc<dyn Peers>) -> Post {
+fn worker_of(node: &SiteNode, peers: Arc<dyn Peers>) -> InstanceWorker {
     let master = watch::Sender::new(None);
     let following = FollowerArgs {
         capture: node.args.clone(),
@@ -39,13 +39,18 @@ fn post_of(node: &SiteNode, peers: Arc<dyn Peers>) -> Post {
         node: node.name.clone(),
         window_bytes: 2000,
     };
-    Post {
+    InstanceWorker {
         instance: INSTANCE.to_owned(),
-        captured: Some(Arc::new(Captured::new(following, master, Inbound::default(), Relays::default()))),
+        captured: Some(Arc::new(CapturedInstance::new(
+            following,
+            master,
+            Inbound::default(),
+            Relays::default(),
+        ))),
         directions: Vec::new(),
-        referee: None,
+        resolver: None,
         role: watch::Sender::new(Role::Rest),
-        looked: Board::default(),
+        reach_check: SharedCell::default(),
     }
 }
 
@@ -60,18 +65,18 @@ async fn a_node_that_rests_shows_a_lag_that_grows_until_it_has_nothing_to_do_wit
         let line = text.lines().find(|line| line.starts_with("weft_binlog_lag_seconds{")).map(str::to_owned);
         line.and_then(|line| line.rsplit(' ').next()?.parse::<f64>().ok())
     };
-    let post = Arc::new(post());
-    let args = &post.captured.as_ref().expect("it is captured").args;
-    args.board.update(|status| status.unread_since = Some(Micros::from_secs(910)));
-    post.captured.iter().for_each(|captured| captured.show());
+    let worker = Arc::new(worker());
+    let args = &worker.captured.as_ref().expect("it is captured").args;
+    args.status_cell.update(|status| status.unread_since = Some(Micros::from_secs(910)));
+    worker.captured.iter().for_each(|captured| captured.show());
     assert_eq!(lag(), Some(90.0), "it has never read one");
     // The clock stands at 1000 s: the last heartbeat came 40 s ago.
     let at = Micros::from_secs(960);
-    args.board.update(|status| status.heartbeat = Some((at, at)));
-    let keeping = tokio::spawn(post.clone().keep());
+    args.status_cell.update(|status| status.heartbeat = Some((at, at)));
+    let keeping = tokio::spawn(worker.clone().keep());
     tokio::time::sleep(Duration::from_secs(3)).await;
     assert_eq!(lag(), Some(40.0));
-    post.role.send_replace(Role::Leave);
+    worker.role.send_replace(Role::Leave);
     keeping.await.expect("it ends");
     assert!(lag().is_some_and(f64::is_nan), "{:?}", lag());
 }
@@ -80,17 +85,17 @@ async fn a_node_that_rests_shows_a_lag_that_grows_until_it_has_nothing_to_do_wit
 /// forever.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_never_gets_a_part_sends_its_readers_to_others() {
-    let post = Arc::new(post());
-    let args = post.captured.as_ref().expect("it is captured").args.clone();
-    let keeping = tokio::spawn(post.clone().keep());
+    let worker = Arc::new(worker());
+    let args = worker.captured.as_ref().expect("it is captured").args.clone();
+    let keeping = tokio::spawn(worker.clone().keep());
     tokio::time::sleep(Duration::from_secs(2)).await;
-    assert_eq!(args.board.get().standstill, None, "it may be about to");
+    assert_eq!(args.status_cell.get().stop_reason, None, "it may be about to");
     tokio::time::sleep(Duration::from_secs(2)).await;
-    assert!(args.board.get().standstill.is_some_and(|why| why.code == StopCode::NodeNotReady));
-    post.role.send_replace(Role::Serve { epoch: 1 });
+    assert!(args.status_cell.get().stop_reason.is_some_and(|why| why.code == StopCode::NodeNotReady));
+    worker.role.send_replace(Role::Serve { epoch: 1 });
     tokio::time::sleep(Duration::from_millis(1)).await;
-    assert_eq!(args.board.get().standstill, None, "it has a part now");
-    post.role.send_replace(Role::Leave);
+    assert_eq!(args.status_cell.get().stop_reason, None, "it has a part now");
+    worker.role.send_replace(Role::Leave);
     keeping.await.expect("it ends");
 }
 
@@ -100,18 +105,18 @@ async fn a_capture_or_a_follower_that_panics_again_and_again_stands_still_all_th
     for role in [Role::Serve { epoch: 1 }, Role::Follow] {
         let (buffer, store) = (Arc::new(ModelBuffer::default()), ModelStore::default());
         let node = SiteNode::asking("a", buffer, store, || panic!("an invariant is broken"));
-        let post = Arc::new(post_of(&node, Arc::new(BreakingPeers)));
-        post.captured.iter().for_each(|captured| captured.is_served_at(Some("b".to_owned())));
-        post.role.send_replace(role.clone());
-        let keeping = tokio::spawn(post.clone().keep());
+        let worker = Arc::new(worker_of(&node, Arc::new(BreakingPeers)));
+        worker.captured.iter().for_each(|captured| captured.is_served_at(Some("b".to_owned())));
+        worker.role.send_replace(role.clone());
+        let keeping = tokio::spawn(worker.clone().keep());
         tokio::time::sleep(Duration::from_secs(5)).await;
         for _ in 0..600 {
-            let status = node.args.board.get();
-            let says = status.standstill.as_ref().is_some_and(|why| why.code == StopCode::InternalError);
+            let status = node.args.status_cell.get();
+            let says = status.stop_reason.as_ref().is_some_and(|why| why.code == StopCode::InternalError);
             assert!(says && status.fails_here && !status.running, "{role}: {status:?}");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        post.role.send_replace(Role::Leave);
+        worker.role.send_replace(Role::Leave);
         keeping.await.expect("it ends");
     }
 }
@@ -135,23 +140,23 @@ async fn a_post_whose_supervisor_died_begins_anew() {
     let supervisors: Arc<Mutex<Vec<ActorCell>>> = Arc::default();
     let started = supervisors.clone();
     let child = Child {
-        kind: ChildKind::Referee,
+        kind: ChildKind::Resolver,
         name: INSTANCE.to_owned(),
         start: Arc::new(move |supervisor| {
             started.lock().expect("no holder of the lock panics").push(supervisor.clone());
             async move { Ok(Actor::spawn_linked(None, Idle, (), supervisor).await?.0.get_cell()) }.boxed()
         }),
-        tell_dead: Arc::new(|_, _| {}),
+        report_crash: Arc::new(|_, _| {}),
     };
-    let post = Arc::new(Post { referee: Some(child), ..post() });
-    post.role.send_replace(Role::Serve { epoch: 1 });
-    let keeping = tokio::spawn(post.clone().keep());
+    let worker = Arc::new(InstanceWorker { resolver: Some(child), ..worker() });
+    worker.role.send_replace(Role::Serve { epoch: 1 });
+    let keeping = tokio::spawn(worker.clone().keep());
     tokio::time::sleep(Duration::from_secs(3)).await;
     let known = || supervisors.lock().expect("no holder of the lock panics").clone();
     assert_eq!(known().len(), 1);
     known()[0].kill();
     tokio::time::sleep(Duration::from_secs(10)).await;
     assert_eq!(known().len(), 2, "it is started again");
-    post.role.send_replace(Role::Leave);
+    worker.role.send_replace(Role::Leave);
     keeping.await.expect("it ends");
 }

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use weft_core::archive::file::{ArchiveFile, ArchivePlace, ServerFacts};
-use weft_core::archive::listing::Listing;
-use weft_core::binlog::primary::{Candidate, Promotion};
-use weft_core::gtid::GtidPosition;
+use weft_core::capture::binlog::primary::{Candidate, Promotion};
+use weft_core::common::gtid::GtidPosition;
+use weft_core::outputs::archive::file::{ArchiveFile, ArchivePosition, ServerFacts};
+use weft_core::outputs::archive::listing::Listing;
 
 use super::{EventStream, SourceError, StoreError, StreamFrom};
 
@@ -76,9 +76,9 @@ pub trait WritableArchive: Archive {
     /// Deletes the newest file, so that the one before it is continued.
     fn drop_newest(&self) -> Result<(), StoreError>;
     /// Sets [`Listing::parted`].
-    fn part(&self, at: Option<ArchivePlace>);
+    fn part(&self, at: Option<ArchivePosition>);
     /// Sets [`Listing::shared`].
-    fn share(&self, to: Option<ArchivePlace>);
+    fn share(&self, to: Option<ArchivePosition>);
     /// Compresses one closed file, and deletes the oldest files until the rest fit into `keep_bytes` or only the newest
     /// is left. Returns the bytes in use, and whether there is more to do. It can take seconds, and may run
     /// concurrently with the other methods.
@@ -89,7 +89,7 @@ pub trait WritableArchive: Archive {
 pub trait ArchiveSource: Send + Sync {
     /// Asks the server with this id about itself and its binlog.
     fn look(&self, server_id: u32) -> BoxFuture<'_, Result<ServerBinlog, SourceError>>;
-    /// See [`promotion_over`](weft_core::binlog::primary::promotion_over).
+    /// See [`promotion_over`](weft_core::capture::binlog::primary::promotion_over).
     fn promotion_over(&self, old: u32, seen: Option<u32>) -> BoxFuture<'_, Promotion>;
 }
 

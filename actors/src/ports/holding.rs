@@ -5,31 +5,31 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use weft_core::binlog::settings::SessionSettings;
-use weft_core::catalog::TableVersion;
-use weft_core::ddl::objects::definition::{ObjectLook, ObjectQuestion};
-use weft_core::ddl::origin::StatementId;
-use weft_core::ddl::settlement::{SettledStatement, Settlement, StatementRecord};
-use weft_core::delivery::Delivery;
-use weft_core::hold::approval::Coverage;
-use weft_core::hold::line::{LineId, LineOrder};
-use weft_core::hold::regroup::Regroup;
-pub use weft_core::hold::settle::{StatementRefusal, TableLook};
-use weft_core::hold::ties::ForeignKeyGraph;
-use weft_core::instance::DirectionName;
-use weft_core::instance::InstanceId;
-use weft_core::mark::Epoch;
-use weft_core::scn::{LogPosition, Scn};
-use weft_core::sink::rekey::RenameProgress;
-use weft_core::tables::{NameCase, TableName};
-use weft_core::time::Micros;
+use weft_core::apply::applier::rekey::RenameProgress;
+use weft_core::apply::hold::approval::Coverage;
+use weft_core::apply::hold::queue::{QueueId, QueueOrder};
+use weft_core::apply::hold::regroup::Regroup;
+pub use weft_core::apply::hold::settle::{StatementRefusal, TableAtServer};
+use weft_core::apply::hold::ties::ForeignKeyGraph;
+use weft_core::capture::binlog::settings::SessionSettings;
+use weft_core::capture::ddl::objects::definition::{ObjectListing, ObjectRequest};
+use weft_core::capture::ddl::origin::StatementId;
+use weft_core::capture::ddl::settlement::{SettledStatement, Settlement, StatementRecord};
+use weft_core::capture::mark::Epoch;
+use weft_core::common::catalog::TableVersion;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::{LogPosition, Scn};
+use weft_core::common::tables::{NameCase, TableName};
+use weft_core::common::time::Micros;
+use weft_core::transport::delivery::Delivery;
 
 use super::{Target, TargetError};
 
 /// The target of a direction, for all its queues. Tables are given by their names at the target.
 pub trait HoldingTarget: Send + Sync {
     /// The same target, using the marks of a held-table queue.
-    fn side(&self, line: LineId) -> Arc<dyn Target>;
+    fn held_queue(&self, line: QueueId) -> Arc<dyn Target>;
     /// Splits off or joins a queue in one transaction, after fencing off the sessions of the queues involved.
     ///
     /// # Errors
@@ -39,8 +39,8 @@ pub trait HoldingTarget: Send + Sync {
     /// change is skipped.
     fn add_order<'a>(
         &'a self,
-        line: LineId,
-        order: &'a LineOrder,
+        line: QueueId,
+        order: &'a QueueOrder,
         skips: Option<(Scn, &'a str)>,
     ) -> BoxFuture<'a, Result<(), TargetError>>;
     /// Records every row of these deliveries as skipped in the conflict log. Returns how many were not recorded before.
@@ -105,13 +105,13 @@ pub trait StatementSession: Send {
         &'a mut self,
         table: &'a TableName,
         time: Micros,
-    ) -> BoxFuture<'a, Result<TableLook, TargetError>>;
+    ) -> BoxFuture<'a, Result<TableAtServer, TargetError>>;
     /// # Errors
     /// It also fails if the account lacks a privilege without which the server would hide objects.
     fn objects<'a>(
         &'a mut self,
-        question: &'a ObjectQuestion,
-    ) -> BoxFuture<'a, Result<ObjectLook, TargetError>>;
+        question: &'a ObjectRequest,
+    ) -> BoxFuture<'a, Result<ObjectListing, TargetError>>;
     /// Waits briefly until no other session alters the table, and reserves it for [`run`](Self::run). That
     /// call is refused if another session starts to alter the table, or after some seconds.
     fn reserve<'a>(
@@ -123,7 +123,7 @@ pub trait StatementSession: Send {
         &'a mut self,
         entry: StatementEntry<'a>,
         before: &'a str,
-        owner: (Option<LineId>, Epoch),
+        owner: (Option<QueueId>, Epoch),
     ) -> BoxFuture<'a, Result<(), TargetError>>;
     /// Runs the statement with this default schema, and with the timestamp of the settings unless that is 0.
     /// It waits only briefly for the table's metadata lock, because all later queries wait behind it. The
@@ -148,8 +148,8 @@ pub trait SourceTables: Send + Sync {
     fn objects<'a>(
         &'a self,
         instance: &'a str,
-        question: &'a ObjectQuestion,
-    ) -> BoxFuture<'a, Result<ObjectLook, String>>;
+        question: &'a ObjectRequest,
+    ) -> BoxFuture<'a, Result<ObjectListing, String>>;
     /// Orders copies of those tables that the target lacks, if the channel copies automatically. `are_new`
     /// says that a statement of the source has just created them. Returns the target's names of the tables
     /// that are about to be created.
@@ -182,7 +182,7 @@ pub trait SourceTables: Send + Sync {
         instance: &'a str,
         table: &'a TableName,
         time: Micros,
-    ) -> BoxFuture<'a, Result<TableLook, String>>;
+    ) -> BoxFuture<'a, Result<TableAtServer, String>>;
     /// The origins of all statements that the instance has committed on the table after this SCN.
     ///
     /// # Errors

@@ -1,8 +1,8 @@
 //! The ports through which a node reaches other nodes: streaming connections, and request-reply calls.
 
 use futures::future::BoxFuture;
-use weft_core::link::message::{FromClient, FromServer, Hello};
-use weft_core::site::Member;
+use weft_core::cluster::site::Member;
+use weft_core::transport::link::message::{FromClient, FromServer, Hello};
 
 /// Connects to other nodes.
 pub trait Peers: Send + Sync {
@@ -44,7 +44,7 @@ pub enum CallError {
 
 /// Sends requests to other nodes. Each request has one reply.
 pub trait Calls: Send + Sync {
-    /// Sends a request, which the other node's [`Answers`] handles. The request and the reply may each have
+    /// Sends a request, which the other node's [`CallHandler`] handles. The request and the reply may each have
     /// up to 64 MiB. A request may arrive twice. Dropping the future abandons the call.
     ///
     /// # Errors
@@ -61,6 +61,6 @@ pub trait Calls: Send + Sync {
 }
 
 /// Handles the requests of other nodes.
-pub trait Answers: Send + Sync {
+pub trait CallHandler: Send + Sync {
     fn answer(&self, question: Vec<u8>) -> BoxFuture<'_, Vec<u8>>;
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use weft_core::feed::outbox::QueueMessage;
+use weft_core::outputs::feed::outbox::QueueMessage;
 
 /// Why a sink did not accept a batch.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

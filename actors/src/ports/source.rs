@@ -6,21 +6,21 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use weft_core::binlog::begin::{BinlogPlace, StartAt};
-use weft_core::binlog::epochs::{Beginning, EarlierEpochs};
-use weft_core::binlog::events::Events;
-use weft_core::binlog::primary::{Candidate, LastCaptured};
-use weft_core::binlog::programs::{ProgramEntry, StoredProgram};
-use weft_core::cascade::CascadeKey;
-use weft_core::catalog::{ForeignKey, UniqueKey};
-use weft_core::gtid::GtidPosition;
-use weft_core::mark::Mark;
-use weft_core::scn::{LogPosition, Scn};
-use weft_core::stamp::ClockQuestion;
-use weft_core::stop::{Reason, StopCode};
-use weft_core::tables::{NameCase, TableFilter, TableName};
-use weft_core::time::Micros;
-use weft_core::unverified::Doubt;
+use weft_core::capture::binlog::epochs::{EarlierEpochs, EpochBoundary};
+use weft_core::capture::binlog::event_batch::Events;
+use weft_core::capture::binlog::primary::{Candidate, LastCaptured};
+use weft_core::capture::binlog::programs::{ProgramEntry, StoredProgram};
+use weft_core::capture::binlog::start_position::{StartAt, StartPosition};
+use weft_core::capture::mark::Mark;
+use weft_core::capture::stamp::ClockRequest;
+use weft_core::common::catalog::{ForeignKey, UniqueKey};
+use weft_core::common::gtid::GtidPosition;
+use weft_core::common::scn::{LogPosition, Scn};
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::common::tables::{NameCase, TableFilter, TableName};
+use weft_core::common::time::Micros;
+use weft_core::common::unverified::Doubt;
+use weft_core::transport::cascade::CascadeKey;
 
 /// The three ports of one source instance.
 #[derive(Clone)]
@@ -55,13 +55,13 @@ pub trait SourceReader: Send + Sync {
     ) -> BoxFuture<'_, Result<Box<dyn EventStream>, SourceError>>;
     /// Opens such a dump from the archive, which also has the binlog of former primaries. Returns `None` if the archive
     /// does not have that position.
-    fn archived(&self, _from: &StreamFrom, _server_id: u32) -> Option<ArchivedStretch> {
+    fn archived(&self, _from: &StreamFrom, _server_id: u32) -> Option<ArchivedChangeRange> {
         None
     }
     /// Lists the binlog files.
     fn files(&self) -> BoxFuture<'_, Result<ServerFiles, SourceError>>;
     /// Finds the binlog position at which a channel is configured to start.
-    fn locate<'a>(&'a self, start: &'a StartAt) -> BoxFuture<'a, Result<BinlogPlace, SourceError>>;
+    fn locate<'a>(&'a self, start: &'a StartAt) -> BoxFuture<'a, Result<StartPosition, SourceError>>;
 }
 
 /// Looks up what the binlog does not say about an instance's tables and settings. All answers describe the present.
@@ -98,7 +98,7 @@ pub trait SourceWriter: Send + Sync {
     fn history(&self) -> BoxFuture<'_, Result<Option<CaptureStart>, SourceError>>;
     /// Creates any missing part of Weft's schema. The first call also stores where the history begins, which is `at` or
     /// else the current end of the binlog.
-    fn begin(&self, at: Option<BinlogPlace>) -> BoxFuture<'_, Result<CaptureStart, SourceError>>;
+    fn begin(&self, at: Option<StartPosition>) -> BoxFuture<'_, Result<CaptureStart, SourceError>>;
     /// Stores the start of the next epoch, so that a node with an empty data directory begins there.
     ///
     /// # Errors
@@ -120,7 +120,7 @@ pub trait SourceWriter: Send + Sync {
         Box::pin(std::future::ready(Ok(())))
     }
     /// The time on the server's clock when this question was first asked by any node. The first call stores it.
-    fn clock(&self, question: ClockQuestion) -> BoxFuture<'_, Result<Micros, SourceError>>;
+    fn clock(&self, question: ClockRequest) -> BoxFuture<'_, Result<Micros, SourceError>>;
     /// Writes a transaction that contains only this mark, for the readers of the binlog.
     fn log_mark(&self, _mark: Mark) -> BoxFuture<'_, Result<(), SourceError>> {
         Box::pin(std::future::ready(Ok(())))
@@ -170,7 +170,11 @@ pub struct CaptureStart {
 impl CaptureStart {
     /// All epochs up to and including this one.
     pub fn epochs(&self) -> EarlierEpochs {
-        let newest = Beginning { epoch: self.epoch, is_anew: self.position > 0, gtids: self.gtid.clone() };
+        let newest = EpochBoundary {
+            epoch: self.epoch,
+            starts_at_position: self.position > 0,
+            gtids: self.gtid.clone(),
+        };
         self.earlier.clone().then(newest)
     }
 }
@@ -201,7 +205,7 @@ pub struct EpochStart {
 }
 
 /// The events that an archive has of one server, from a given position.
-pub struct ArchivedStretch {
+pub struct ArchivedChangeRange {
     /// After the last event, the stream returns `Unreachable`.
     pub events: Box<dyn EventStream>,
     /// Where the events end in that server's files, and the GTIDs at that position.
@@ -248,7 +252,7 @@ impl SourceError {
     }
 }
 
-/// The definition of a table. [`weft_core::catalog::Column`] describes the fields of its columns.
+/// The definition of a table. [`weft_core::common::catalog::Column`] describes the fields of its columns.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TableFacts {
     pub columns: Vec<ColumnFacts>,

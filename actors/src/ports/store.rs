@@ -1,9 +1,9 @@
 //! The port to the files that a node keeps for capture besides the event buffer: the ledger checkpoint,
 //! raised stamps, the list of binlog files, and spill files for large transactions.
 
-use weft_core::binlog::log_file::LogFiles;
-use weft_core::scn::Scn;
-use weft_core::time::Micros;
+use weft_core::capture::binlog::log_file::LogFiles;
+use weft_core::common::scn::Scn;
+use weft_core::common::time::Micros;
 
 /// One instance's files in the data directory. They are a cache, and can be rebuilt as long as the instance
 /// has its binlog.

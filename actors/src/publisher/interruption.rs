@@ -2,9 +2,9 @@
 
 use std::fmt::Display;
 
-use weft_core::feed::error::{FeedError, FeedErrorKind};
-use weft_core::feed::outbox::QueueMessage;
-use weft_core::stop::{Reason, StopCode};
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::outputs::feed::error::{FeedError, FeedErrorKind};
+use weft_core::outputs::feed::outbox::QueueMessage;
 
 use super::status::{SkipTo, Skippable};
 use crate::ports::sink::SinkError;

@@ -17,16 +17,16 @@ pub mod status;
 
 use std::sync::Arc;
 
-use weft_core::feed::batching::BatchRules;
-use weft_core::feed::outbox::{Routing, SinkProgress};
-use weft_core::site::SiteState;
-use weft_core::site::feed::FeedState;
-use weft_core::tables::TableFilter;
+use weft_core::cluster::site::SiteState;
+use weft_core::cluster::site::feed::FeedState;
+use weft_core::common::tables::TableFilter;
+use weft_core::outputs::feed::batching::BatchRules;
+use weft_core::outputs::feed::outbox::{Routing, SinkProgress};
 
-use crate::board::Board;
 use crate::job::{self, Job};
-use crate::node::post::{Post, Role};
+use crate::node::instance_worker::{InstanceWorker, Role};
 use crate::ports::Clock;
+use crate::shared_cell::SharedCell;
 use crate::site::Group;
 use crate::status::ChannelState;
 use ports::SinkPorts;
@@ -39,7 +39,7 @@ pub struct PublisherArgs {
     /// The feed starts with the existing rows of its tables.
     pub copies: bool,
     pub routing: Routing,
-    /// See [`Outbox::for_tables`](weft_core::feed::outbox::Outbox::for_tables).
+    /// See [`Outbox::for_tables`](weft_core::outputs::feed::outbox::Outbox::for_tables).
     pub topic_tables: Vec<TableFilter>,
     /// The digest of the feed's tables and transforms.
     pub digest: u64,
@@ -47,18 +47,18 @@ pub struct PublisherArgs {
     pub is_exact: bool,
     pub batching: BatchRules,
     /// The instance that the feed reads.
-    pub post: Arc<Post>,
+    pub worker: Arc<InstanceWorker>,
     pub group: Group,
     pub clock: Arc<dyn Clock>,
     pub ports: Arc<dyn SinkPorts>,
-    pub board: Board<SinkStatus>,
+    pub status_cell: SharedCell<SinkStatus>,
 }
 
 /// Runs until it is dropped.
 pub async fn run(args: PublisherArgs) {
     let args = &args;
-    args.board.set(SinkStatus::default());
-    job::run(&args.post.role, Role::eq, move |role: Role| args.job(&role)).await;
+    args.status_cell.set(SinkStatus::default());
+    job::run(&args.worker.role, Role::eq, move |role: Role| args.job(&role)).await;
 }
 
 /// Changes with each command of an operator: pause, resume, rewind and skip.
@@ -76,11 +76,11 @@ impl PublisherArgs {
         let mut site = self.group.state();
         let agreed = self.state_in(&site.borrow_and_update());
         let stored = agreed.progress.as_deref().and_then(SinkProgress::from_json);
-        self.board.update(|status| {
+        self.status_cell.update(|status| {
             status.state = if agreed.is_paused { ChannelState::Paused } else { ChannelState::Starting };
             (status.reason, status.skip, status.position) =
                 (None, None, stored.map(|stored| stored.position));
-            status.time = Some(status.time.unwrap_or(self.clock.now())).filter(|_| self.post.is_served());
+            status.time = Some(status.time.unwrap_or(self.clock.now())).filter(|_| self.worker.is_served());
         });
         let before = commands(&agreed);
         let next_command = async move {

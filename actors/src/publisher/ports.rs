@@ -2,8 +2,8 @@
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use weft_core::feed::error::FeedError;
-use weft_core::feed::position::FeedPosition;
+use weft_core::outputs::feed::error::FeedError;
+use weft_core::outputs::feed::position::FeedPosition;
 
 use crate::feed::reader::{FeedPart, FeedReader};
 use crate::ports::sink::{Publisher, SinkError};

@@ -5,25 +5,25 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout_at};
-use weft_core::feed::batching::{BatchRejection, ReadMore, UnsentLines, find_rejected, is_urgent};
-use weft_core::feed::captured::sent_since;
-use weft_core::feed::error::{FeedError, FeedErrorKind, reconfigured};
-use weft_core::feed::outbox::{Outbox, OutgoingBatch, QueueMessage, SinkProgress};
-use weft_core::feed::position::{CopyCursor, FeedPosition};
-use weft_core::site::SiteCommand;
-use weft_core::site::feed::{FeedChange, FeedState};
-use weft_core::stop::{Reason, StopCode};
+use weft_core::cluster::site::SiteCommand;
+use weft_core::cluster::site::feed::{FeedChange, FeedState};
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::outputs::feed::batching::{BatchRejection, ReadMore, UnsentLines, find_rejected, is_urgent};
+use weft_core::outputs::feed::captured::sent_since;
+use weft_core::outputs::feed::error::{FeedError, FeedErrorKind, reconfigured};
+use weft_core::outputs::feed::outbox::{Outbox, OutgoingBatch, QueueMessage, SinkProgress};
+use weft_core::outputs::feed::position::{CopyCursor, FeedPosition};
 
 use super::PublisherArgs;
 use super::interruption::Interruption;
 use super::status::SinkStatus;
-use crate::board::Board;
-use crate::caught::caught;
 use crate::feed::reader::{FeedPart, ReaderPlace};
 use crate::metrics;
-use crate::pace::Backoff;
+use crate::panics::catch_panic;
 use crate::ports::sink::{Publisher, SinkError};
+use crate::shared_cell::SharedCell;
 use crate::status::ChannelState;
+use crate::timing::Backoff;
 
 const STORE_EVERY: Duration = Duration::from_secs(1);
 /// An idle feed stores its position too, or the position would become older than the history.
@@ -39,14 +39,14 @@ pub(super) struct Sending<'a> {
     /// The feed's shared state when sending began.
     agreed: FeedState,
     /// The newest progress, and whether the sink has committed it.
-    progress: Board<Option<(SinkProgress, bool)>>,
+    progress: SharedCell<Option<(SinkProgress, bool)>>,
     /// Batches end before the message with this id, to isolate a rejected message.
-    cut: Board<Option<String>>,
+    cut: SharedCell<Option<String>>,
 }
 
 impl<'a> Sending<'a> {
     pub fn new(args: &'a PublisherArgs, epoch: u64, agreed: FeedState) -> Sending<'a> {
-        Sending { args, epoch, agreed, progress: Board::default(), cut: Board::default() }
+        Sending { args, epoch, agreed, progress: SharedCell::default(), cut: SharedCell::default() }
     }
 
     /// Runs until it is dropped.
@@ -73,7 +73,7 @@ impl<'a> Sending<'a> {
 
     async fn store(&self) -> Result<(), Interruption> {
         let Some((progress, is_committed)) = self.progress.get() else { return Ok(()) };
-        let (instance, epoch, moves) = (self.args.post.instance.clone(), self.epoch, self.agreed.moves);
+        let (instance, epoch, moves) = (self.args.worker.instance.clone(), self.epoch, self.agreed.moves);
         let reach = FeedChange::Reach { instance, epoch, moves, progress: progress.to_json(), is_committed };
         let agreed = self.args.group.propose(SiteCommand::Feed(self.args.feed.clone(), reach)).await;
         agreed.map(drop).map_err(Interruption::of_group)
@@ -83,17 +83,17 @@ impl<'a> Sending<'a> {
         let (mut backoff, mut failing_since) = (RETRY, Instant::now());
         loop {
             let before = self.progress.get();
-            let ended = match caught(self.attempt()).await {
+            let ended = match catch_panic(self.attempt()).await {
                 Ok(Err(Interruption::Narrowed)) => continue,
                 Ok(Err(ended)) => ended,
                 Err(panic) => Interruption::Other(Reason::internal("sending the feed", panic)),
             };
             if self.progress.get() != before
-                || self.args.board.get().state != ChannelState::Stopped && !backoff.has_failed()
+                || self.args.status_cell.get().state != ChannelState::Stopped && !backoff.has_failed()
             {
                 (backoff, failing_since) = (RETRY, Instant::now());
             }
-            let is_brief = matches!(&ended, Interruption::Feed(error) if error.kind.passes());
+            let is_brief = matches!(&ended, Interruption::Feed(error) if error.kind.is_transient());
             if !is_brief || failing_since.elapsed() > UNAVAILABLE_MAX {
                 self.report(&ended);
             }
@@ -108,7 +108,7 @@ impl<'a> Sending<'a> {
     fn report(&self, ended: &Interruption) {
         let name = &self.args.feed;
         let Some((reason, skip)) = ended.explain(name) else { return };
-        self.args.board.update(|status| {
+        self.args.status_cell.update(|status| {
             if status.reason.as_ref() != Some(&reason) {
                 let code = reason.code.as_str();
                 tracing::warn!(
@@ -127,7 +127,7 @@ impl<'a> Sending<'a> {
         if let Some(known) = self.progress.get() {
             return Ok(known);
         }
-        let PublisherArgs { feed, post, group, .. } = self.args;
+        let PublisherArgs { feed, worker, group, .. } = self.args;
         // This node's own copy of the state may lack what another node stored last.
         let site = group.read().await.map_err(Interruption::of_group)?;
         let state = self.args.state_in(&site);
@@ -140,9 +140,9 @@ impl<'a> Sending<'a> {
             };
             return Ok((SinkProgress::from_json(stored).ok_or_else(unreadable)?, state.is_committed));
         }
-        let capture = &post.captured.as_ref().ok_or_else(|| Interruption::Feed(reconfigured()))?.args;
+        let capture = &worker.captured.as_ref().ok_or_else(|| Interruption::Feed(reconfigured()))?.args;
         let not_started = || {
-            let why = format!("Weft has not started to read the binlog of {} yet", post.instance);
+            let why = format!("Weft has not started to read the binlog of {} yet", worker.instance);
             Interruption::Feed(FeedErrorKind::Unavailable.error(why))
         };
         let scn = sent_since(&capture.buffer.catalog(), feed).ok_or_else(not_started)?;
@@ -156,7 +156,7 @@ impl<'a> Sending<'a> {
     async fn attempt(&self) -> Result<Infallible, Interruption> {
         let args = self.args;
         let (agreed, was_committed) = self.agreed_progress().await?;
-        args.board.update(|status| status.position = Some(agreed.position.clone()));
+        args.status_cell.update(|status| status.position = Some(agreed.position.clone()));
         let mut publisher = args.ports.connect(self.epoch).await.map_err(Interruption::Sink)?;
         let committed = publisher.recover().await.map_err(Interruption::Sink)?;
         let committed = committed.as_deref().and_then(SinkProgress::from_json);
@@ -200,7 +200,7 @@ impl<'a> Sending<'a> {
         mut outbox: Outbox,
         mut parts: mpsc::Receiver<Result<FeedPart, FeedError>>,
     ) -> Result<Infallible, Interruption> {
-        let SinkStatus { state, messages: sent_before, .. } = self.args.board.get();
+        let SinkStatus { state, messages: sent_before, .. } = self.args.status_cell.get();
         let (mut idle_due, mut is_proven) = (Instant::now(), state != ChannelState::Stopped);
         loop {
             let (lines, reached) = self.gather(&mut outbox, &mut parts).await;
@@ -216,12 +216,12 @@ impl<'a> Sending<'a> {
                 }
             }
             // The first line only reports the position, so it does not prove that the sink works again.
-            is_proven |= self.args.board.get().messages > sent_before
+            is_proven |= self.args.status_cell.get().messages > sent_before
                 || reached.as_ref().is_ok_and(|at| at.is_current);
             let is_copying = outbox.progress().position.copy.is_some();
             let (reached, position) =
                 (reached.map_err(Interruption::Feed)?, outbox.progress().position.clone());
-            self.args.board.update(|status| {
+            self.args.status_cell.update(|status| {
                 status.position = Some(position);
                 if is_proven {
                     status.state = if is_copying { ChannelState::Copying } else { ChannelState::Running };
@@ -286,7 +286,7 @@ impl<'a> Sending<'a> {
 
     fn count_sent(&self, messages: usize) {
         metrics::FEED_MESSAGES.counter(&[("feed", &self.args.feed)]).increment(messages as u64);
-        self.args.board.update(|status| status.messages += messages as u64);
+        self.args.status_cell.update(|status| status.messages += messages as u64);
     }
 
     fn failed(&self, messages: &[QueueMessage], error: SinkError) -> Interruption {

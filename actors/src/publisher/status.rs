@@ -1,8 +1,8 @@
 //! What a publisher reports about its feed.
 
-use weft_core::feed::position::FeedPosition;
-use weft_core::stop::Reason;
-use weft_core::time::Micros;
+use weft_core::common::stop::Reason;
+use weft_core::common::time::Micros;
+use weft_core::outputs::feed::position::FeedPosition;
 
 use crate::status::ChannelState;
 

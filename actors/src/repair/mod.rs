@@ -1,4 +1,4 @@
-//! Repairs rows that differ between instances. The decisions are in [`weft_core::repair`].
+//! Repairs rows that differ between instances. The decisions are in [`weft_core::apply::repair`].
 //!
 //! | file | what |
 //! |---|---|

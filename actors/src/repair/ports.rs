@@ -1,10 +1,10 @@
 //! What a repair needs from the databases and from other nodes.
 
 use futures::future::BoxFuture;
-use weft_core::key_hash::KeyHash;
-use weft_core::repair::LedgerTimes;
-use weft_core::scn::LogPosition;
-use weft_core::verify::RowKey;
+use weft_core::apply::repair::LedgerTimes;
+use weft_core::apply::verify::RowKey;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::LogPosition;
 
 use super::rows::{RestatedGroup, RowDelta, StoredRow};
 use crate::arrival::SourceEpochs;

@@ -7,12 +7,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use weft_core::instance::InstanceId;
-use weft_core::repair::{
-    Authority, Ground, KeyProgress, LedgerTimes, SeenRow, Undecided, groups, restated_version,
+use weft_core::apply::repair::{
+    Authority, ChoiceReason, KeyProgress, LedgerTimes, SeenRow, Undecided, groups, restated_version,
 };
-use weft_core::verify::RowKey;
-use weft_core::version::Version;
+use weft_core::apply::verify::RowKey;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::version::Version;
 
 use super::ports::RepairedTable;
 use super::rows::{RepairKey, RestatedGroup, RestatedRow, RowDelta, StoredRow};
@@ -222,9 +222,9 @@ impl<'a, T: RepairedTable> RepairRounds<'a, T> {
         let has_rows = |at: usize| group.iter().any(|key| now[key].stored[at].json.is_some());
         let (right, because) =
             match self.args.authority.choose(&self.sightings(group, now), self.times, has_rows) {
-                Ok((right, Ground::Source)) => (right, "it is the source"),
-                Ok((right, Ground::Newest)) => (right, "it has the newest change"),
-                Ok((right, Ground::Authority)) => (right, "it was chosen to win"),
+                Ok((right, ChoiceReason::Source)) => (right, "it is the source"),
+                Ok((right, ChoiceReason::Newest)) => (right, "it has the newest change"),
+                Ok((right, ChoiceReason::Authority)) => (right, "it was chosen to win"),
                 Err(Undecided::NewerAt(newest)) => {
                     let instead =
                         "omit --right to keep that change, or name the row with --key to overwrite it";

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use weft_core::verify::RowKey;
-use weft_core::version::Version;
+use weft_core::apply::verify::RowKey;
+use weft_core::common::version::Version;
 
 /// How a row differs from that of the first instance. Two instances with the same row have equal values.
 #[derive(Debug, Clone, PartialEq, Eq)]

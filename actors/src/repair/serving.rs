@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
-use weft_core::repair::LedgerTimes;
-use weft_core::verify::RowKey;
+use weft_core::apply::repair::LedgerTimes;
+use weft_core::apply::verify::RowKey;
 
 use super::ports::{RepairSession, RowsAndTimes};
 use super::rows::{RestatedGroup, StoredRow};

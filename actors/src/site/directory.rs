@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use weft_core::site::{Member, NodeId};
+use weft_core::cluster::site::{Member, NodeId};
 
 /// The newest known address of each node. It comes from the configuration, until the group agrees on another
 /// or the node itself reports one.

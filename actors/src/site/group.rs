@@ -4,10 +4,10 @@
 
 pub(super) mod coordinator;
 mod join;
+pub(super) mod leader_requests;
+mod lease_and_election;
 mod members;
-pub(super) mod order;
 mod serve;
-mod watching;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -20,16 +20,16 @@ use openraft::{Config, ServerState, SnapshotPolicy};
 use tokio::sync::{Mutex as AsyncMutex, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use weft_core::site::{GroupId, Member, NodeId, SiteState};
+use weft_core::cluster::site::{GroupId, Member, NodeId, SiteState};
 
 use super::log::{Log, value};
-use super::machine::Machine;
 use super::network::Network;
-use super::ports::{BEGIN_LOG_ANEW, RaftDisk};
-use super::shared::Shared;
+use super::ports::{RESET_LOG_ADVICE, RaftDisk};
+use super::shared::GroupContext;
+use super::state_machine::SiteStateMachine;
 use super::timing::Timing;
 use super::{LogId, Raft, RaftMetrics};
-use crate::ports::{Answers, Calls, StoreError};
+use crate::ports::{CallHandler, Calls, StoreError};
 use crate::task;
 use coordinator::GatherFacts;
 
@@ -50,21 +50,21 @@ pub struct GroupArgs {
     pub members: Vec<Member>,
     /// It is set for a node that joins nodes which its configuration does not name, and returns those known
     /// from gossip. Such a node never bootstraps a group.
-    pub heard_of: Option<HeardOf>,
+    pub heard_of: Option<GossipedNodes>,
     pub disk: Arc<dyn RaftDisk>,
     pub calls: Arc<dyn Calls>,
     pub timing: Timing,
 }
 
 /// Returns the site's nodes that are known from gossip.
-pub type HeardOf = Arc<dyn Fn() -> Vec<Member> + Send + Sync>;
+pub type GossipedNodes = Arc<dyn Fn() -> Vec<Member> + Send + Sync>;
 
 /// The node cannot take part in its site's group.
 #[derive(Debug, thiserror::Error)]
 pub enum GroupError {
     #[error(transparent)]
     Disk(#[from] StoreError),
-    #[error("the site's Raft log cannot be used: {0}; {BEGIN_LOG_ANEW}")]
+    #[error("the site's Raft log cannot be used: {0}; {RESET_LOG_ADVICE}")]
     Log(String),
 }
 
@@ -88,7 +88,7 @@ pub struct GroupView {
 pub struct Group(pub(super) Arc<Inner>);
 
 pub(super) struct Inner {
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Arc<GroupContext>,
     pub(super) raft: Raft,
     pub(super) disk: Arc<dyn RaftDisk>,
     pub(super) state: watch::Receiver<Arc<SiteState>>,
@@ -111,10 +111,10 @@ impl Group {
     /// The Raft state on disk cannot be used.
     pub async fn start(args: GroupArgs) -> Result<Group, GroupError> {
         let GroupArgs { site, node, members, heard_of, disk, calls, timing } = args;
-        let (machine, state) = Machine::open(disk.clone())?;
+        let (machine, state) = SiteStateMachine::open(disk.clone())?;
         let group: Option<GroupId> = value(disk.as_ref(), GROUP)?;
         let config = Arc::new(config(&site, timing));
-        let shared = Arc::new(Shared::new(site, node, members, calls, timing, state.clone()));
+        let shared = Arc::new(GroupContext::new(site, node, members, calls, timing, state.clone()));
         let unusable = |cause: &dyn std::fmt::Display| GroupError::Log(cause.to_string());
         let network = Network(shared.clone());
         let mut log = Log::new(disk.clone());
@@ -147,13 +147,13 @@ impl Group {
         let leads_alone =
             |seen: &RaftMetrics| is_leader(seen) && seen.membership_config.voter_ids().eq([seen.id]);
         let mut metrics = started.0.raft.metrics();
-        let recalled = metrics.wait_for(|seen| !leads_alone(seen) || started.knows_its_past(seen));
+        let recalled = metrics.wait_for(|seen| !leads_alone(seen) || started.has_applied_inherited_log(seen));
         let seen = recalled.await.map_err(|cause| unusable(&cause))?.clone();
         // The view is published before returning, so that a member of a group never appears to be alone.
-        watching::publish(&started, &seen, started.refresh(&seen));
-        started.spawn(watching::watch(started.clone()));
-        started.spawn(watching::stand(started.clone()));
-        started.spawn(members::tend(started.clone()));
+        lease_and_election::publish(&started, &seen, started.refresh(&seen));
+        started.spawn(lease_and_election::watch(started.clone()));
+        started.spawn(lease_and_election::control_elections(started.clone()));
+        started.spawn(members::maintain_members(started.clone()));
         Ok(started)
     }
 
@@ -203,7 +203,7 @@ impl Group {
 
     /// Records the leader's reply on whether this node belongs to the site.
     pub(super) fn is_wanted(&self, wanted: bool) {
-        let Shared { site, own, .. } = self.0.shared.as_ref();
+        let GroupContext { site, own, .. } = self.0.shared.as_ref();
         let changed =
             self.0.view.send_if_modified(|view| std::mem::replace(&mut view.is_removed, !wanted) == wanted);
         match (changed, wanted) {
@@ -220,7 +220,7 @@ impl Group {
 
     /// A restarted leader continues in its term, but does not know at first that its last entries were
     /// committed.
-    fn knows_its_past(&self, metrics: &RaftMetrics) -> bool {
+    fn has_applied_inherited_log(&self, metrics: &RaftMetrics) -> bool {
         metrics.last_applied >= self.0.inherited
     }
 
@@ -230,7 +230,7 @@ impl Group {
         let mut contacts = self.0.shared.contacts();
         if is_leader(metrics) {
             // The first entry of its own term is applied, and so is all that was agreed before.
-            let caught_up = self.knows_its_past(metrics)
+            let caught_up = self.has_applied_inherited_log(metrics)
                 && metrics.last_applied.is_some_and(|applied| applied.leader_id == metrics.vote.leader_id);
             let voters = metrics.membership_config.membership().get_joint_config().clone();
             contacts.lead(metrics.current_term, voters, caught_up, now);
@@ -255,26 +255,26 @@ pub(super) fn is_leader(metrics: &RaftMetrics) -> bool {
 
 fn config(site: &str, timing: Timing) -> Config {
     let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-    let loyalty = ms(timing.loyalty);
+    let leader_stickiness = ms(timing.leader_stickiness);
     // This is also how long openraft waits for a vote, which the voter first writes to its disk. Two
     // simultaneous candidates do no harm, because within one term the vote for the greater node id wins.
-    let election_timeout_min = loyalty - 10;
+    let election_timeout_min = leader_stickiness - 10;
     Config {
         cluster_name: site.to_owned(),
         heartbeat_interval: ms(timing.heartbeat),
         election_timeout_min,
-        election_timeout_max: loyalty,
+        election_timeout_max: leader_stickiness,
         install_snapshot_timeout: 5000,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(ENTRIES_A_SNAPSHOT),
         max_in_snapshot_log_to_keep: ENTRIES_KEPT,
-        // Elections are enabled only while the others hear no leader either. The module `watching` checks
+        // Elections are enabled only while the others hear no leader either. The module `lease_and_election` checks
         // that.
         enable_elect: false,
         ..Config::default()
     }
 }
 
-impl Answers for Group {
+impl CallHandler for Group {
     fn answer(&self, question: Vec<u8>) -> BoxFuture<'_, Vec<u8>> {
         self.serve(question).boxed()
     }

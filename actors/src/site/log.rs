@@ -9,9 +9,9 @@ use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
 use openraft::{Entry, RaftLogReader, StorageIOError, Vote};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use weft_core::site::NodeId;
+use weft_core::cluster::site::NodeId;
 
-use super::ports::{BEGIN_LOG_ANEW, DiskChange, RaftDisk};
+use super::ports::{DiskChange, RESET_LOG_ADVICE, RaftDisk};
 use super::{LogId, StorageError, Types};
 use crate::offload::offload;
 use crate::ports::StoreError;
@@ -22,7 +22,7 @@ const PURGED: &str = "purged";
 /// The wait before a write that failed is tried again.
 const WRITE_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// Only one in this many failed writes is logged, because the log file may be on the same disk.
-const TOLD_EVERY: u64 = 60;
+const LOG_EVERY: u64 = 60;
 
 #[derive(Clone)]
 pub(super) struct Log {
@@ -48,7 +48,7 @@ pub(super) async fn persist(disk: &Arc<dyn RaftDisk>, change: DiskChange) {
         match offload(move || disk.write(&change)).await {
             Ok(Ok(())) if failed == 0 => return,
             Ok(Ok(())) => return tracing::info!("the site's Raft log can be written again"),
-            Ok(Err(cause)) if failed.is_multiple_of(TOLD_EVERY) => {
+            Ok(Err(cause)) if failed.is_multiple_of(LOG_EVERY) => {
                 tracing::error!(%cause, "cannot write the site's Raft log; retrying every second");
             }
             Ok(Err(_)) => {}
@@ -72,7 +72,7 @@ pub(super) fn value<T: DeserializeOwned>(disk: &dyn RaftDisk, name: &str) -> Res
     let Some(bytes) = disk.value(name)? else { return Ok(None) };
     let damaged = |cause: serde_json::Error| StoreError {
         path: format!("{name} in the site's Raft log"),
-        cause: format!("the value is damaged ({cause}); {BEGIN_LOG_ANEW}"),
+        cause: format!("the value is damaged ({cause}); {RESET_LOG_ADVICE}"),
     };
     serde_json::from_slice(&bytes).map(Some).map_err(damaged)
 }

@@ -7,14 +7,14 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use serde::{Deserialize, Serialize};
-use weft_core::site::contact::Grant;
-use weft_core::site::founding::FoundingState;
-use weft_core::site::{CommandVerdict, Founding, GroupId, Member, NodeId, SiteCommand, SiteState};
+use weft_core::cluster::site::bootstrap::BootstrapState;
+use weft_core::cluster::site::lease::Grant;
+use weft_core::cluster::site::{CommandVerdict, Founding, GroupId, Member, NodeId, SiteCommand, SiteState};
 
 use super::Types;
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Question {
+pub(super) struct RequestEnvelope {
     /// The sender's group, or `None` if it has not joined one yet.
     pub(super) group: Option<GroupId>,
     /// The bootstrap id of that group, or `None` if the sender does not know it yet.
@@ -55,7 +55,7 @@ pub(super) enum Order {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Answer {
+pub(super) enum GroupReply {
     /// `stamp` is the time on the replying node's clock, from which its lease is granted.
     Append {
         answer: AppendEntriesResponse<NodeId>,
@@ -64,7 +64,7 @@ pub(super) enum Answer {
     Snapshot(InstallSnapshotResponse<NodeId>),
     Vote(VoteResponse<NodeId>),
     Led(bool),
-    Standing(FoundingState),
+    Standing(BootstrapState),
     Verdict(CommandVerdict),
     State(SiteState),
     Admitted(GroupId),

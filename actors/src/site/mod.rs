@@ -1,4 +1,4 @@
-//! The Raft group of a site. Its nodes agree on one [`SiteState`](weft_core::site::SiteState), and the leader
+//! The Raft group of a site. Its nodes agree on one [`SiteState`](weft_core::cluster::site::SiteState), and the leader
 //! decides which node serves each instance.
 //!
 //! [`Group`] is the whole public interface, and hides openraft. Members communicate through the port
@@ -9,24 +9,24 @@
 mod directory;
 mod group;
 mod log;
-mod machine;
 mod message;
 mod network;
 pub mod ports;
 mod shared;
+mod state_machine;
 #[cfg(test)]
 mod tests;
 mod timing;
 
 pub use group::coordinator::GatherFacts;
-pub use group::order::OrderError;
-pub use group::{Group, GroupArgs, GroupError, GroupView, HeardOf, removed_line};
-pub use ports::{BEGIN_LOG_ANEW, DiskChange, RaftDisk};
+pub use group::leader_requests::OrderError;
+pub use group::{GossipedNodes, Group, GroupArgs, GroupError, GroupView, removed_line};
+pub use ports::{DiskChange, RESET_LOG_ADVICE, RaftDisk};
 pub use timing::Timing;
 
 use std::io::Cursor;
 
-use weft_core::site::{CommandVerdict, Member, NodeId, SiteCommand};
+use weft_core::cluster::site::{CommandVerdict, Member, NodeId, SiteCommand};
 
 openraft::declare_raft_types!(
     /// The types with which openraft is configured.

@@ -9,11 +9,11 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
     VoteRequest, VoteResponse,
 };
-use weft_core::site::{Member, NodeId};
+use weft_core::cluster::site::{Member, NodeId};
 
 use super::Types;
-use super::message::{Answer, Request};
-use super::shared::{AskError, Shared};
+use super::message::{GroupReply, Request};
+use super::shared::{AskError, GroupContext};
 use crate::task;
 
 /// The timeout of an append. The lease from a later reply would already have expired.
@@ -21,10 +21,10 @@ const APPEND_MAX: Duration = Duration::from_secs(1);
 const VOTE_MAX: Duration = Duration::from_secs(1);
 const SNAPSHOT_MAX: Duration = Duration::from_secs(5);
 
-pub(super) struct Network(pub(super) Arc<Shared>);
+pub(super) struct Network(pub(super) Arc<GroupContext>);
 
 pub(super) struct Client {
-    shared: Arc<Shared>,
+    shared: Arc<GroupContext>,
     to: NodeId,
     /// The member as the group agreed on it. The directory may have a newer address.
     agreed: Member,
@@ -53,7 +53,7 @@ impl Client {
         &self,
         request: Request,
         within: Duration,
-    ) -> Result<Answer, Failure<E>> {
+    ) -> Result<GroupReply, Failure<E>> {
         self.shared.ask(&self.member(), request, within).await.map_err(|cause| unreachable(&cause))
     }
 
@@ -64,14 +64,14 @@ impl Client {
 
 /// Sends an append with a grant, and notes the answer for the leases.
 async fn append(
-    shared: Arc<Shared>,
+    shared: Arc<GroupContext>,
     to: Member,
     append: AppendEntriesRequest<Types>,
 ) -> Result<AppendEntriesResponse<NodeId>, AskError> {
     let (id, term, asked) = (to.id(), append.vote.leader_id().term, shared.now());
     let grant = shared.contacts().grant(id, asked);
     let answered = shared.ask(&to, Request::Append { append, grant }, APPEND_MAX).await?;
-    let Answer::Append { answer, stamp } = answered else {
+    let GroupReply::Append { answer, stamp } = answered else {
         return Err(AskError::Unexpected { node: to.name });
     };
     if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
@@ -101,7 +101,7 @@ impl RaftNetwork<Types> for Client {
         _option: RPCOption,
     ) -> Result<InstallSnapshotResponse<NodeId>, Failure<InstallSnapshotError>> {
         match self.ask(Request::Snapshot(rpc), SNAPSHOT_MAX).await? {
-            Answer::Snapshot(answer) => Ok(answer),
+            GroupReply::Snapshot(answer) => Ok(answer),
             _ => Err(self.unexpected()),
         }
     }
@@ -112,7 +112,7 @@ impl RaftNetwork<Types> for Client {
         _option: RPCOption,
     ) -> Result<VoteResponse<NodeId>, Failure> {
         match self.ask(Request::Vote(rpc), VOTE_MAX).await? {
-            Answer::Vote(answer) => Ok(answer),
+            GroupReply::Vote(answer) => Ok(answer),
             _ => Err(self.unexpected()),
         }
     }

@@ -5,7 +5,7 @@ use std::ops::Range;
 use crate::ports::StoreError;
 
 /// What to do about a log that cannot be read.
-pub const BEGIN_LOG_ANEW: &str = "delete the file raft in the node's data directory and restart the node, which then copies the log \
+pub const RESET_LOG_ADVICE: &str = "delete the file raft in the node's data directory and restart the node, which then copies the log \
      from the other nodes of its site; if the site has no other nodes, also pause again whatever was \
      paused, and repeat the changes made with `weft apply`";
 

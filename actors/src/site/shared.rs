@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
-use weft_core::site::contact::Contacts;
-use weft_core::site::{Founding, GroupId, Member, NodeId, SiteState};
+use weft_core::cluster::site::lease::LeaseTracker;
+use weft_core::cluster::site::{Founding, GroupId, Member, NodeId, SiteState};
 
 use super::directory::Directory;
-use super::message::{Answer, Declined, Question, Request};
+use super::message::{Declined, GroupReply, Request, RequestEnvelope};
 use super::timing::Timing;
 use crate::ports::{CallError, Calls};
 
-pub(super) struct Shared {
+pub(super) struct GroupContext {
     pub(super) site: String,
     pub(super) own: Member,
     /// The nodes of the site that the configuration names, including this one.
@@ -25,7 +25,7 @@ pub(super) struct Shared {
     pub(super) touched: Notify,
     calls: Arc<dyn Calls>,
     started: Instant,
-    contacts: Mutex<Contacts>,
+    contacts: Mutex<LeaseTracker>,
     directory: Mutex<Directory>,
     group: OnceLock<GroupId>,
     state: watch::Receiver<Arc<SiteState>>,
@@ -45,7 +45,7 @@ pub(super) enum AskError {
     Unexpected { node: String },
 }
 
-impl Shared {
+impl GroupContext {
     pub(super) fn new(
         site: String,
         own: Member,
@@ -53,17 +53,17 @@ impl Shared {
         calls: Arc<dyn Calls>,
         timing: Timing,
         state: watch::Receiver<Arc<SiteState>>,
-    ) -> Shared {
+    ) -> GroupContext {
         if !listed.iter().any(|member| member.name == own.name) {
             listed.push(own.clone());
         }
-        Shared {
+        GroupContext {
             site,
             timing,
             touched: Notify::new(),
             calls,
             started: Instant::now(),
-            contacts: Mutex::new(Contacts::new(own.id(), timing.lease)),
+            contacts: Mutex::new(LeaseTracker::new(own.id(), timing.lease)),
             directory: Mutex::new(Directory::new(&listed)),
             group: OnceLock::new(),
             state,
@@ -78,7 +78,7 @@ impl Shared {
         self.started.elapsed()
     }
 
-    pub(super) fn contacts(&self) -> MutexGuard<'_, Contacts> {
+    pub(super) fn contacts(&self) -> MutexGuard<'_, LeaseTracker> {
         self.contacts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -121,15 +121,15 @@ impl Shared {
         to: &Member,
         request: Request,
         within: Duration,
-    ) -> Result<Answer, AskError> {
-        let question = Question { group: self.group(), founding: self.founding(), request };
+    ) -> Result<GroupReply, AskError> {
+        let question = RequestEnvelope { group: self.group(), founding: self.founding(), request };
         let bytes = serde_json::to_vec(&question).expect("plain data becomes JSON");
         let node = || to.name.clone();
         let answer = timeout(within, self.calls.call(to, bytes))
             .await
             .map_err(|_| AskError::Silent { node: node(), within })??;
         match serde_json::from_slice(&answer) {
-            Ok(Answer::Declined(cause)) => Err(AskError::Declined { node: node(), cause }),
+            Ok(GroupReply::Declined(cause)) => Err(AskError::Declined { node: node(), cause }),
             Ok(answer) => Ok(answer),
             Err(_) => Err(AskError::Unexpected { node: node() }),
         }

@@ -9,7 +9,7 @@ pub struct Timing {
     pub heartbeat: Duration,
     /// A node that has heard a leader votes for no other node within this time. An election starts after
     /// twice this time, or up to 10 ms earlier.
-    pub loyalty: Duration,
+    pub leader_stickiness: Duration,
     /// How long a node may act on the agreed state without a confirmation.
     pub lease: Duration,
     /// The leader considers a node dead after this much silence. It must be longer than `lease`.
@@ -26,7 +26,7 @@ impl Default for Timing {
     fn default() -> Timing {
         Timing {
             heartbeat: Duration::from_millis(100),
-            loyalty: Duration::from_millis(450),
+            leader_stickiness: Duration::from_millis(450),
             lease: Duration::from_millis(1200),
             dead_after: Duration::from_millis(1800),
             plan_every: Duration::from_millis(200),
@@ -39,8 +39,8 @@ impl Default for Timing {
 impl Timing {
     /// How long a new leader waits before it plans, so that the leases from before its election have expired.
     /// Those were granted while a majority still heard the previous leader, and no vote was cast within
-    /// `loyalty` after that.
+    /// `leader_stickiness` after that.
     pub fn settle(&self) -> Duration {
-        self.lease.saturating_sub(self.loyalty) + self.heartbeat
+        self.lease.saturating_sub(self.leader_stickiness) + self.heartbeat
     }
 }

@@ -1,7 +1,7 @@
 //! The part of `GET /v1/status` that describes a node's binlog archive and the clients that read it.
 
 use serde::{Deserialize, Serialize};
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 /// The binlog archive of one instance on one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]

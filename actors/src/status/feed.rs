@@ -1,7 +1,7 @@
 //! The part of `GET /v1/status` that describes feeds, their sinks and their readers.
 
 use serde::{Deserialize, Serialize};
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::ChannelState;
 

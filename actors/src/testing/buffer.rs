@@ -4,11 +4,11 @@ use std::sync::{Arc, Mutex, MutexGuard, mpsc};
 
 use bytes::Bytes;
 use tokio::sync::watch;
-use weft_core::buffer::frame;
-use weft_core::buffer::history::HistoryDigest;
-use weft_core::catalog::{CatalogEntry, CatalogId};
-use weft_core::scn::Scn;
-use weft_core::transaction::Transaction;
+use weft_core::capture::buffer::digest::HistoryDigest;
+use weft_core::capture::buffer::frame;
+use weft_core::common::catalog::{CatalogEntry, CatalogId};
+use weft_core::common::scn::Scn;
+use weft_core::common::transaction::Transaction;
 
 use crate::ports::{BufferError, EventBuffer, FrameReader, FrameRef};
 

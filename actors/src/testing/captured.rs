@@ -1,14 +1,14 @@
 //! A synthetic binlog for tests, and a capture of it that assigns versions as the real one does.
 
 use bytes::Bytes;
-use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem};
-use weft_core::gtid::Gtid;
-use weft_core::key_hash::KeyHash;
-use weft_core::scn::Scn;
-use weft_core::stamp::{self, UNSTAMPED};
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
-use weft_core::transaction::{
+use weft_core::capture::stamp::{self, UNSTAMPED};
+use weft_core::common::catalog::{CatalogEntry, CatalogId, CatalogItem};
+use weft_core::common::gtid::Gtid;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{
     Body, Part, RowKind, RowStamp, Rows, Span, TableUse, Transaction, TransactionHeader,
 };
 

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use weft_core::time::Micros;
+use weft_core::common::time::Micros;
 
 use crate::ports::Clock;
 

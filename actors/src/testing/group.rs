@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use weft_core::site::Member;
+use weft_core::cluster::site::Member;
 
-use crate::ports::{Answers, CallError, Calls, StoreError};
+use crate::ports::{CallError, CallHandler, Calls, StoreError};
 use crate::site::{DiskChange, RaftDisk};
 
 /// The latency of a message.
@@ -80,7 +80,7 @@ pub struct Wires(Arc<Mutex<Plugged>>);
 
 #[derive(Default)]
 struct Plugged {
-    nodes: HashMap<String, (String, Arc<dyn Answers>)>,
+    nodes: HashMap<String, (String, Arc<dyn CallHandler>)>,
     /// From and to, by name.
     cut: BTreeSet<(String, String)>,
 }
@@ -91,7 +91,7 @@ impl Wires {
     }
 
     /// The node answers at its address from now on.
-    pub fn plug(&self, node: &Member, answers: Arc<dyn Answers>) {
+    pub fn plug(&self, node: &Member, answers: Arc<dyn CallHandler>) {
         self.plugged().nodes.insert(node.peer.clone(), (node.name.clone(), answers));
     }
 

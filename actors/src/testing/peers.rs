@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
-use weft_core::link::message::Hello;
+use weft_core::transport::link::message::Hello;
 
 use crate::link::client::Connection;
 use crate::link::server::LinkServer;

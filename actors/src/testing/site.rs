@@ -9,14 +9,14 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use ractor::{Actor, ActorRef};
 use tokio::sync::watch;
-use weft_core::instance::InstanceId;
-use weft_core::ledger::Ledger;
-use weft_core::link::handshake::Own;
-use weft_core::link::message::Hello;
-use weft_core::scn::Scn;
-use weft_core::stamp::ClockQuestion;
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
+use weft_core::capture::ledger::Ledger;
+use weft_core::capture::stamp::ClockRequest;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
+use weft_core::transport::link::handshake::LocalIdentity;
+use weft_core::transport::link::message::Hello;
 
 use super::clock::ModelClock;
 use super::peers::PipePeers;
@@ -25,11 +25,11 @@ use crate::binlog::args::ReplicatorArgs;
 use crate::binlog::follow::actor::{Follower, FollowerMessage};
 use crate::binlog::follow::args::FollowerArgs;
 use crate::binlog::ledger::SharedLedger;
-use crate::binlog::regain::regain_ledger;
-use crate::board::Board;
+use crate::binlog::lost_frames::recover_ledger;
 use crate::link::server::LinkServer;
-use crate::link::{MasterHandle, SourceHandle, Sources};
+use crate::link::{FollowHandle, SourceHandle, Sources};
 use crate::ports::*;
+use crate::shared_cell::SharedCell;
 use crate::trace::source::SourceTrace;
 use crate::upgrade::UpgradeGate;
 
@@ -76,10 +76,10 @@ impl SiteNode {
             inbound_time: Arc::new(|| Micros(u64::MAX)),
             checkpoint_interval: Duration::from_secs(3),
             spill_bytes: 1 << 20,
-            reached: Board::default(),
-            starts: Board::default(),
+            reached: SharedCell::default(),
+            starts: SharedCell::default(),
             readers: watch::Sender::default(),
-            board: Board::default(),
+            status_cell: SharedCell::default(),
             trace: SourceTrace::default(),
         };
         SiteNode { name: name.to_owned(), args: Arc::new(args), store, follower: None }
@@ -88,8 +88,8 @@ impl SiteNode {
     /// Lets the others reach the node; each connection to it is cut after so many bytes, while there are any.
     pub fn listen(&self, site: &SitePipes, cuts: impl IntoIterator<Item = u64>) {
         let server = LinkServer {
-            own: Own::new("shop", &self.name),
-            sources: Arc::new(OfNode(MasterHandle {
+            own: LocalIdentity::new("shop", &self.name),
+            sources: Arc::new(OfNode(FollowHandle {
                 args: self.args.clone(),
                 watermarks: Arc::new(self.store.clone()),
                 inbound: vec!["orders/bj.main/sh.main".to_owned()],
@@ -105,8 +105,8 @@ impl SiteNode {
     /// What a replicator does before it captures.
     pub async fn capture(&mut self) {
         self.stop().await;
-        regain_ledger(&self.args).await.expect("what is held is sound");
-        self.args.board.update(|status| status.captures = true);
+        recover_ledger(&self.args).await.expect("what is held is sound");
+        self.args.status_cell.update(|status| status.captures = true);
     }
 
     /// Follows the node of that name.
@@ -130,7 +130,7 @@ impl SiteNode {
         if let Some(follower) = self.follower.take() {
             follower.stop_and_wait(None, None).await.expect("it was running");
         }
-        self.args.board.update(|status| status.captures = false);
+        self.args.status_cell.update(|status| status.captures = false);
     }
 
     /// Waits until it has everything up to here, ledger included, and goes on with it after a kill.
@@ -143,7 +143,12 @@ impl SiteNode {
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        panic!("{} is at {:?}, not {scn}: {:?}", self.name, self.args.buffer.newest(), self.args.board.get());
+        panic!(
+            "{} is at {:?}, not {scn}: {:?}",
+            self.name,
+            self.args.buffer.newest(),
+            self.args.status_cell.get()
+        );
     }
 }
 
@@ -164,14 +169,14 @@ impl Peers for SitePipes {
     }
 }
 
-struct OfNode(MasterHandle);
+struct OfNode(FollowHandle);
 
 impl Sources for OfNode {
     fn source(&self, _full_name: &str) -> Option<Arc<SourceHandle>> {
         None
     }
 
-    fn master(&self, full_name: &str) -> Option<Arc<MasterHandle>> {
+    fn master(&self, full_name: &str) -> Option<Arc<FollowHandle>> {
         (full_name == INSTANCE).then(|| Arc::new(self.0.clone()))
     }
 }
@@ -188,7 +193,7 @@ fn nowhere<T: Send + 'static>() -> BoxFuture<'static, Result<T, SourceError>> {
 impl SourceReader for Nowhere {
     fn identify(
         &self,
-        _: Option<weft_core::binlog::primary::LastCaptured>,
+        _: Option<weft_core::capture::binlog::primary::LastCaptured>,
     ) -> BoxFuture<'_, Result<SourceIdentity, SourceError>> {
         (self.asked)();
         nowhere()
@@ -196,7 +201,7 @@ impl SourceReader for Nowhere {
 
     fn moved(
         &self,
-        _: Arc<dyn Fn() -> weft_core::binlog::primary::LastCaptured + Send + Sync>,
+        _: Arc<dyn Fn() -> weft_core::capture::binlog::primary::LastCaptured + Send + Sync>,
     ) -> BoxFuture<'_, ()> {
         std::future::pending().boxed()
     }
@@ -207,8 +212,8 @@ impl SourceReader for Nowhere {
 
     fn locate<'a>(
         &'a self,
-        _: &'a weft_core::binlog::begin::StartAt,
-    ) -> BoxFuture<'a, Result<weft_core::binlog::begin::BinlogPlace, SourceError>> {
+        _: &'a weft_core::capture::binlog::start_position::StartAt,
+    ) -> BoxFuture<'a, Result<weft_core::capture::binlog::start_position::StartPosition, SourceError>> {
         nowhere()
     }
 
@@ -230,7 +235,7 @@ impl SourceWriter for Nowhere {
 
     fn begin(
         &self,
-        _: Option<weft_core::binlog::begin::BinlogPlace>,
+        _: Option<weft_core::capture::binlog::start_position::StartPosition>,
     ) -> BoxFuture<'_, Result<CaptureStart, SourceError>> {
         nowhere()
     }
@@ -251,7 +256,7 @@ impl SourceWriter for Nowhere {
         nowhere()
     }
 
-    fn clock(&self, _: ClockQuestion) -> BoxFuture<'_, Result<Micros, SourceError>> {
+    fn clock(&self, _: ClockRequest) -> BoxFuture<'_, Result<Micros, SourceError>> {
         unreachable!("it has no binlog")
     }
 

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use weft_core::binlog::log_file::LogFiles;
-use weft_core::channel::recovery::StoredWatermark;
-use weft_core::scn::Scn;
-use weft_core::time::Micros;
+use weft_core::capture::binlog::log_file::LogFiles;
+use weft_core::common::scn::Scn;
+use weft_core::common::time::Micros;
+use weft_core::transport::channel::recovery::StoredWatermark;
 
 use crate::ports::{CaptureStore, Spill, SpilledChunks, StoreError, WatermarkStore};
 

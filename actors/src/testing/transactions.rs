@@ -3,17 +3,17 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem, TableVersion};
-use weft_core::delivery::Delivery;
-use weft_core::instance::InstanceId;
-use weft_core::key_hash::KeyHash;
-use weft_core::scn::Scn;
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
-use weft_core::transaction::{
+use weft_core::common::catalog::{CatalogEntry, CatalogId, CatalogItem, TableVersion};
+use weft_core::common::instance::InstanceId;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{
     Body, Ddl, DdlKind, Part, RowKind, RowStamp, Rows, Span, TableUse, Transaction, TransactionHeader,
 };
-use weft_core::version::Version;
+use weft_core::common::version::Version;
+use weft_core::transport::delivery::Delivery;
 
 /// SCN of the `n`-th made-up transaction, counted from 1.
 pub fn scn(n: u64) -> Scn {

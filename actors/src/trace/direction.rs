@@ -6,13 +6,13 @@ mod batch;
 use std::borrow::Cow;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use weft_core::delivery::Unit;
-use weft_core::scn::Scn;
-use weft_core::stop::Stop;
-use weft_core::time::Micros;
-use weft_core::trace::id::{Draw, SpanId, TraceId};
-use weft_core::trace::times::{Apart, moved, sent};
-use weft_core::transaction::{Body, Transaction};
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::Stop;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{Body, Transaction};
+use weft_core::outputs::trace::id::{SpanId, TraceId, TraceSampler};
+use weft_core::outputs::trace::times::{ClockOffset, moved, sent};
+use weft_core::transport::delivery::Unit;
 
 use super::recent::Recent;
 use super::{Span, Spans};
@@ -23,7 +23,7 @@ pub use batch::BatchTrace;
 /// The arguments for tracing a direction.
 pub struct DirectionTraceArgs {
     /// The source's sampler, so that both nodes trace the same transactions.
-    pub draw: Draw,
+    pub draw: TraceSampler,
     pub spans: Arc<dyn Spans>,
     pub clock: Arc<dyn Clock>,
     pub channel: String,
@@ -31,7 +31,7 @@ pub struct DirectionTraceArgs {
     pub source: String,
     pub target: String,
     /// Returns the clock of the source's node minus this node's clock, or `None` if that is not known yet.
-    pub apart: Arc<dyn Fn() -> Option<Apart> + Send + Sync>,
+    pub apart: Arc<dyn Fn() -> Option<ClockOffset> + Send + Sync>,
 }
 
 /// Traces a direction. The default traces nothing.
@@ -47,18 +47,18 @@ struct DirectionTracer {
 
 #[derive(Default)]
 struct State {
-    pub passages: Recent<Passage>,
+    pub passages: Recent<TracedTransaction>,
     /// The receive time of the last progress message minus its send time, each by its own node's clock.
     took_us: Option<i64>,
 }
 
 /// A sampled transaction on its way to the target. Times are by the clock of the source's node.
-struct Passage {
+struct TracedTransaction {
     pub trace: TraceId,
     /// The span that covers the whole way.
     pub span: SpanId,
     /// The clock offset. If it is unknown, the clocks are assumed to agree.
-    pub apart: Option<Apart>,
+    pub apart: Option<ClockOffset>,
     sent: Micros,
     received: Micros,
     /// When a shard was given the transaction, or its last part.
@@ -69,7 +69,7 @@ struct Passage {
     repeats: u64,
 }
 
-impl Passage {
+impl TracedTransaction {
     /// Converts a time from this node's clock to that of the source's node.
     pub fn at(&self, time: Micros) -> Micros {
         moved(time, self.apart.map_or(0, |apart| apart.ahead_us))
@@ -166,15 +166,17 @@ impl DirectionTracer {
             return;
         }
         let apart = (self.args.apart)();
-        let known = apart.unwrap_or(Apart { ahead_us: 0, within_us: 0 });
+        let known = apart.unwrap_or(ClockOffset { ahead_us: 0, within_us: 0 });
         let received = moved(now, known.ahead_us);
         let sent = state.took_us.map_or(received, |took_us| sent(received, took_us, known));
         let span = trace.span(&format!("{} {}", self.args.channel, self.name));
         let (handed, rows_left, repeats) = (received, None, 0);
-        state.passages.put(scn, Passage { trace, span, apart, sent, received, handed, rows_left, repeats });
+        state
+            .passages
+            .put(scn, TracedTransaction { trace, span, apart, sent, received, handed, rows_left, repeats });
     }
 
-    fn give(&self, passage: &mut Passage, unit: &Unit, now: Micros) {
+    fn give(&self, passage: &mut TracedTransaction, unit: &Unit, now: Micros) {
         let now = passage.at(now);
         passage.handed = now;
         if passage.rows_left.is_some() {
@@ -208,7 +210,7 @@ impl DirectionTracer {
         if passage.repeats > 0 {
             span = span.with("weft.received_again", passage.repeats);
         }
-        if let Some(Apart { ahead_us, within_us }) = passage.apart {
+        if let Some(ClockOffset { ahead_us, within_us }) = passage.apart {
             span = span.with("weft.clock_moved_us", ahead_us).with("weft.clock_uncertainty_us", within_us);
         }
         self.args.spans.take(span);

@@ -26,8 +26,8 @@ mod tests;
 
 use std::borrow::Cow;
 
-use weft_core::time::Micros;
-use weft_core::trace::id::{SpanId, TraceId};
+use weft_core::common::time::Micros;
+use weft_core::outputs::trace::id::{SpanId, TraceId};
 
 /// Where spans go.
 pub trait Spans: Send + Sync {
@@ -45,39 +45,39 @@ pub struct Span {
     /// Both times are by the clock of the source's node.
     pub from: Micros,
     pub to: Micros,
-    pub facts: Vec<(&'static str, Fact)>,
+    pub facts: Vec<(&'static str, SpanValue)>,
     /// What went wrong.
     pub trouble: Option<String>,
 }
 
 /// The value of a span's attribute.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Fact {
+pub enum SpanValue {
     Text(String),
     Number(i64),
 }
 
-impl From<String> for Fact {
-    fn from(text: String) -> Fact {
-        Fact::Text(text)
+impl From<String> for SpanValue {
+    fn from(text: String) -> SpanValue {
+        SpanValue::Text(text)
     }
 }
 
-impl From<&str> for Fact {
-    fn from(text: &str) -> Fact {
-        Fact::Text(text.to_owned())
+impl From<&str> for SpanValue {
+    fn from(text: &str) -> SpanValue {
+        SpanValue::Text(text.to_owned())
     }
 }
 
-impl From<i64> for Fact {
-    fn from(number: i64) -> Fact {
-        Fact::Number(number)
+impl From<i64> for SpanValue {
+    fn from(number: i64) -> SpanValue {
+        SpanValue::Number(number)
     }
 }
 
-impl From<u64> for Fact {
-    fn from(number: u64) -> Fact {
-        Fact::Number(i64::try_from(number).unwrap_or(i64::MAX))
+impl From<u64> for SpanValue {
+    fn from(number: u64) -> SpanValue {
+        SpanValue::Number(i64::try_from(number).unwrap_or(i64::MAX))
     }
 }
 
@@ -98,7 +98,7 @@ impl Span {
         }
     }
 
-    fn with(mut self, name: &'static str, fact: impl Into<Fact>) -> Span {
+    fn with(mut self, name: &'static str, fact: impl Into<SpanValue>) -> Span {
         self.facts.push((name, fact.into()));
         self
     }

@@ -3,7 +3,7 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use weft_core::scn::Scn;
+use weft_core::common::scn::Scn;
 
 /// The most entries that are kept.
 const MAX: usize = 4096;

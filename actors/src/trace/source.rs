@@ -6,13 +6,13 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use weft_core::instance::InstanceId;
-use weft_core::scn::Scn;
-use weft_core::tables::WEFT_SCHEMA;
-use weft_core::time::Micros;
-use weft_core::trace::id::{Draw, TraceId};
-use weft_core::trace::times::committed;
-use weft_core::transaction::{Body, Transaction};
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::WEFT_SCHEMA;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{Body, Transaction};
+use weft_core::outputs::trace::id::{TraceId, TraceSampler};
+use weft_core::outputs::trace::times::committed;
 
 use super::recent::Recent;
 use super::{Span, Spans};
@@ -20,7 +20,7 @@ use crate::ports::Clock;
 
 /// The arguments for tracing an instance.
 pub struct SourceTraceArgs {
-    pub draw: Draw,
+    pub draw: TraceSampler,
     pub spans: Arc<dyn Spans>,
     pub clock: Arc<dyn Clock>,
     /// The full name of the instance.

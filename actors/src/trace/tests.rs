@@ -2,21 +2,21 @@
 
 use std::sync::{Arc, Mutex};
 
-use weft_core::delivery::Delivery;
-use weft_core::delivery::Unit;
-use weft_core::instance::InstanceId;
-use weft_core::scn::Scn;
-use weft_core::sink::step::{Report, RetryCause, Step};
-use weft_core::stop::{Stop, StopCode, StopKind};
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
-use weft_core::trace::id::Draw;
-use weft_core::trace::times::Apart;
-use weft_core::transaction::{Body, Part, Transaction};
+use weft_core::apply::applier::step::{Report, RetryCause, Step};
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::{Stop, StopCode, StopKind};
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{Body, Part, Transaction};
+use weft_core::outputs::trace::id::TraceSampler;
+use weft_core::outputs::trace::times::ClockOffset;
+use weft_core::transport::delivery::Delivery;
+use weft_core::transport::delivery::Unit;
 
 use super::direction::{BatchTrace, DirectionTrace, DirectionTraceArgs};
 use super::source::{SourceTrace, SourceTraceArgs};
-use super::{Fact, Span, Spans};
+use super::{Span, SpanValue, Spans};
 use crate::pulled::Pulled;
 use crate::testing::clock::ModelClock;
 use crate::testing::transactions::{inserts, inserts_part, scn, truncate};
@@ -48,7 +48,7 @@ struct Ends {
 impl Ends {
     fn drawing_one_in(one_in: u32) -> Ends {
         let (kept, clock) = (Arc::new(KeptSpans::default()), Arc::new(ModelClock::at(START)));
-        let draw = Draw::new("shop", "sh.main", one_in.try_into().expect("not zero"));
+        let draw = TraceSampler::new("shop", "sh.main", one_in.try_into().expect("not zero"));
         let source = SourceTrace::new(SourceTraceArgs {
             draw,
             spans: kept.clone(),
@@ -65,7 +65,7 @@ impl Ends {
             channel: "orders".to_owned(),
             source: "sh.main".to_owned(),
             target: "bj.main".to_owned(),
-            apart: Arc::new(|| Some(Apart { ahead_us: -(AHEAD_US as i64), within_us: 50 })),
+            apart: Arc::new(|| Some(ClockOffset { ahead_us: -(AHEAD_US as i64), within_us: 50 })),
         });
         let shard = direction.shard(3);
         Ends { kept, clock, source, direction, shard }
@@ -163,7 +163,7 @@ fn one_trace_tells_where_a_change_was_when_by_one_clock() {
     let (root, way, batch) = (id("change"), id("to bj.main"), id("batch"));
     assert_eq!(parents, [None, root, root, root, way, way, way, way, batch, batch, root]);
     assert!(told.iter().all(|span| Some(span.trace) == ends.direction.id(scn(1).with_row(1))));
-    assert!(told[10].facts.contains(&("weft.scn", Fact::Text(scn(1).to_string()))));
+    assert!(told[10].facts.contains(&("weft.scn", SpanValue::Text(scn(1).to_string()))));
 }
 
 #[test]
@@ -195,7 +195,9 @@ fn a_change_that_is_tried_again_shows_every_try_on_one_way() {
     ends.shard.step(&Step::Stop(Stop::connection_lost()));
     let told = ends.told();
     assert_eq!(times(&told)[3..], [("batch", 20, 40)]);
-    assert!(told[3].facts.contains(&("weft.batch.retries", Fact::Number(1))) && told[3].trouble.is_some());
+    assert!(
+        told[3].facts.contains(&("weft.batch.retries", SpanValue::Number(1))) && told[3].trouble.is_some()
+    );
     ends.at_target(340);
     let again = ends.pull(change(1, SH));
     ends.direction.handed(&again);

@@ -41,18 +41,18 @@ pub(crate) struct NodeFailure {
 
 /// Why a response stream ended.
 #[derive(Debug)]
-pub(crate) enum Ending {
+pub(crate) enum StreamEnd {
     Retry(NodeFailure),
     Final(Error),
 }
 
-impl Ending {
+impl StreamEnd {
     pub fn broken(detail: impl Into<String>) -> Self {
         Self::Retry(NodeFailure { detail: detail.into(), status: None, retry_after: Duration::ZERO })
     }
 }
 
-impl From<reqwest::Error> for Ending {
+impl From<reqwest::Error> for StreamEnd {
     fn from(error: reqwest::Error) -> Self {
         // The outer errors say only that a request failed.
         let mut cause: &dyn std::error::Error = &error;
@@ -71,19 +71,19 @@ pub(crate) struct Problem {
 }
 
 impl Problem {
-    pub fn ending(self, status: u16, retry_after: Duration) -> Ending {
+    pub fn ending(self, status: u16, retry_after: Duration) -> StreamEnd {
         let (detail, position) =
             (self.detail.unwrap_or_else(|| format!("HTTP status {status}")), self.position);
         match status {
             // A load balancer sends 408 and 429 for temporary failures. A 404 may come from a node that does
             // not know the feed yet.
             404 | 408 | 429 | 500.. => {
-                Ending::Retry(NodeFailure { detail, status: Some(status), retry_after })
+                StreamEnd::Retry(NodeFailure { detail, status: Some(status), retry_after })
             }
-            409 => Ending::Final(Error::Lost { detail, position }),
-            410 => Ending::Final(Error::TooOld { detail, position }),
-            422 => Ending::Final(Error::Unreadable { detail, position }),
-            _ => Ending::Final(Error::Refused { status, detail }),
+            409 => StreamEnd::Final(Error::Lost { detail, position }),
+            410 => StreamEnd::Final(Error::TooOld { detail, position }),
+            422 => StreamEnd::Final(Error::Unreadable { detail, position }),
+            _ => StreamEnd::Final(Error::Refused { status, detail }),
         }
     }
 }

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::answer::Answer;
-use crate::error::{Ending, Error};
+use crate::error::{Error, StreamEnd};
 use crate::failover::Failover;
 use crate::nodes::{Nodes, Settings, SiteFeed, invalid};
+use crate::response::ResponseStream;
 use crate::retries::Retries;
 use crate::transaction::Transaction;
 
@@ -24,9 +24,9 @@ pub struct Feed {
     /// The last position that was reached. It replaces `after`, so that `now` or `copy` is resolved only
     /// once.
     position: Option<String>,
-    told: Option<Told>,
+    last_returned: Option<LastReturned>,
     nodes: Option<Nodes>,
-    answer: Option<Answer>,
+    stream: Option<ResponseStream>,
     retries: Option<Retries>,
     pause: Duration,
     failover_after: Duration,
@@ -46,7 +46,7 @@ struct SiteSearch {
 }
 
 /// The last position that was returned to the caller.
-struct Told {
+struct LastReturned {
     position: String,
     copying: bool,
     at: Instant,
@@ -63,9 +63,9 @@ impl Feed {
             idle: Duration::from_secs(10),
             silence: Duration::from_secs(10),
             position: None,
-            told: None,
+            last_returned: None,
             nodes: None,
-            answer: None,
+            stream: None,
             retries: None,
             pause: Duration::ZERO,
             failover_after: Duration::from_secs(10),
@@ -77,7 +77,7 @@ impl Feed {
     /// Sets where to start, or where to resume after an error. It is a position, `now`, `oldest`, or `copy`
     /// to get the existing rows first.
     pub fn after(self, after: impl Into<String>) -> Self {
-        Self { after: after.into(), position: None, told: None, ..self.disconnected() }
+        Self { after: after.into(), position: None, last_returned: None, ..self.disconnected() }
     }
 
     /// Sets the bearer token. An empty token is not sent.
@@ -153,15 +153,15 @@ impl Feed {
     /// new request after the last position.
     pub async fn next(&mut self) -> Result<Transaction, Error> {
         loop {
-            let answer = match &mut self.answer {
-                Some(answer) => answer,
+            let stream = match &mut self.stream {
+                Some(stream) => stream,
                 None => {
-                    let answer = self.ask()?;
-                    self.answer.insert(answer)
+                    let stream = self.ask()?;
+                    self.stream.insert(stream)
                 }
             };
-            let next = answer.next().await;
-            self.failover = answer.failover.take();
+            let next = stream.next().await;
+            self.failover = stream.failover.take();
             match next {
                 Ok(transaction) if self.advance(&transaction) => return Ok(transaction),
                 Ok(_) => {}
@@ -171,10 +171,10 @@ impl Feed {
     }
 
     fn disconnected(self) -> Self {
-        Self { nodes: None, answer: None, retries: None, search: SiteSearch::default(), ..self }
+        Self { nodes: None, stream: None, retries: None, search: SiteSearch::default(), ..self }
     }
 
-    fn ask(&mut self) -> Result<Answer, Error> {
+    fn ask(&mut self) -> Result<ResponseStream, Error> {
         if self.after.is_empty() {
             return Err(invalid("after", "must not be empty"));
         }
@@ -186,39 +186,42 @@ impl Feed {
             None => self.nodes.insert(Nodes::try_from(&self.settings)?),
         };
         let request = nodes.request(self.position.as_deref().unwrap_or(&self.after));
-        Ok(Answer::new(request, mem::take(&mut self.pause), self.silence))
+        Ok(ResponseStream::new(request, mem::take(&mut self.pause), self.silence))
     }
 
     /// Advances the position past the transaction, and returns whether the caller should get it.
     fn advance(&mut self, transaction: &Transaction) -> bool {
         let (Transaction { changes, position, copying }, now) = (transaction, Instant::now());
         self.position = Some(position.clone());
-        let is_news = |told: &Told| {
-            told.copying != *copying || (told.position != *position && now - told.at >= self.idle)
+        let is_news = |last_returned: &LastReturned| {
+            last_returned.copying != *copying
+                || (last_returned.position != *position && now - last_returned.at >= self.idle)
         };
         (self.search.sites_left, self.search.refusal) = (0, None);
         if let Some(failover) = &self.failover {
             tracing::warn!(?failover, "the feed continues at another site, and changes may repeat");
         }
-        let tell = !changes.is_empty() || self.failover.is_some() || self.told.as_ref().is_none_or(is_news);
+        let tell =
+            !changes.is_empty() || self.failover.is_some() || self.last_returned.as_ref().is_none_or(is_news);
         if tell {
-            self.told = Some(Told { position: position.clone(), copying: *copying, at: now });
+            self.last_returned =
+                Some(LastReturned { position: position.clone(), copying: *copying, at: now });
         }
         tell
     }
 
     /// Moves to the next node, and returns the pause before it is tried.
-    fn leave_node(&mut self, ending: Ending) -> Result<Duration, Error> {
-        let answer = self.answer.take().expect("only an answer ends");
+    fn leave_node(&mut self, ending: StreamEnd) -> Result<Duration, Error> {
+        let stream = self.stream.take().expect("only an answer ends");
         let mut failure = match ending {
-            Ending::Retry(failure) => failure,
-            Ending::Final(
+            StreamEnd::Retry(failure) => failure,
+            StreamEnd::Final(
                 error @ (Error::Lost { .. } | Error::TooOld { .. } | Error::Refused { status: 400, .. }),
-            ) if !answer.has_begun() => {
+            ) if !stream.has_begun() => {
                 self.search.refusal.get_or_insert(error);
                 return self.leave_site().map(|()| Duration::ZERO);
             }
-            Ending::Final(error) => return Err(error),
+            StreamEnd::Final(error) => return Err(error),
         };
         let node = self.nodes.as_mut().expect("an answer is of a node").rotate();
         tracing::warn!(
@@ -227,11 +230,11 @@ impl Feed {
             reason = failure.detail,
             "a node failed to serve the feed"
         );
-        if answer.has_served() {
+        if stream.has_served() {
             (self.retries, self.search.failing_since) = (None, None);
             return Ok(Duration::ZERO);
         }
-        if answer.has_begun() {
+        if stream.has_begun() {
             failure.status.get_or_insert(200);
         }
         let now = Instant::now();

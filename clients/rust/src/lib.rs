@@ -12,11 +12,11 @@
 //! # }
 //! ```
 
-mod answer;
 mod error;
 mod failover;
 mod feed;
 mod nodes;
+mod response;
 mod retries;
 mod transaction;
 

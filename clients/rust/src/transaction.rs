@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::error::{Ending, Problem};
+use crate::error::{Problem, StreamEnd};
 
 /// Values by the names of their columns. Integers are exact, DECIMAL is a string, bytes are base64.
 pub type Row = serde_json::Map<String, Value>;
@@ -91,10 +91,10 @@ pub(crate) struct OpenTransaction {
 
 impl OpenTransaction {
     /// Takes one line, and returns a transaction for each `END` and `POSITION` line.
-    pub fn push(&mut self, text: &[u8]) -> Result<Option<Transaction>, Ending> {
+    pub fn push(&mut self, text: &[u8]) -> Result<Option<Transaction>, StreamEnd> {
         // Skipping an invalid line could lose a row. Its text is not logged, because it may contain user
         // data.
-        let garbled = || Ending::broken("the node sent a line that is not a valid feed line");
+        let garbled = || StreamEnd::broken("the node sent a line that is not a valid feed line");
         if text.trim_ascii().is_empty() {
             return Ok(None);
         }
@@ -106,7 +106,7 @@ impl OpenTransaction {
             }
             None => Err(garbled()),
             Some("POSITION") if !self.changes.is_empty() => {
-                Err(Ending::broken("the node sent a position line in the middle of a transaction"))
+                Err(StreamEnd::broken("the node sent a position line in the middle of a transaction"))
             }
             Some("END" | "POSITION") => {
                 let position =

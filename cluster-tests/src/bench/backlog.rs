@@ -102,7 +102,7 @@ impl Backlog {
     }
 
     /// Grows the tables' files to the size that the backlog needs, and then empties the tables.
-    pub async fn make_room(self, server: &Server, percent: u64) {
+    pub async fn grow_table_files(self, server: &Server, percent: u64) {
         self.write(server, percent, 0).await;
         let deletes = self.tables().into_iter().map(|table| format!("DELETE FROM {table}"));
         server.execute(&deletes.collect::<Vec<_>>().join(";")).await;

@@ -5,11 +5,11 @@ use std::time::Instant;
 
 use weft::peer::connect::TcpPeers;
 use weft_actors::ports::{PeerStream, Peers};
-use weft_core::buffer::row_filter::RowFilter;
-use weft_core::instance::InstanceId;
-use weft_core::link::message::{FromServer, Hello, PROTOCOL, Pull, Purpose};
-use weft_core::scn::Scn;
-use weft_core::tables::TableFilter;
+use weft_core::capture::buffer::row_filter::RowFilter;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableFilter;
+use weft_core::transport::link::message::{FromServer, Hello, PROTOCOL, Pull, Purpose};
 
 use super::backlog::Backlog;
 use super::figures::{Figure, Spread, Target};

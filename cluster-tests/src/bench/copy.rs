@@ -11,7 +11,7 @@ use weft_actors::status::ChannelState;
 
 use super::CATCH_UP_MAX;
 use super::figures::{Figure, Spread, Target};
-use super::prepared::with_room;
+use super::prepared::with_large_buffers;
 use crate::nodes::{Deployment, wait_equal};
 use crate::servers::{Flavour, Server, ServerOptions};
 
@@ -31,7 +31,7 @@ struct CopyCost {
 }
 
 pub async fn measure(flavour: Flavour, percent: u64, rounds: u32) -> Vec<Figure> {
-    let start = |id| Server::start(with_room(ServerOptions::of(flavour, id)));
+    let start = |id| Server::start(with_large_buffers(ServerOptions::of(flavour, id)));
     let (source, rows) = (start(1).await, ROWS * percent / 100);
     make_rows(&source, rows).await;
     let (mut ratios, mut costs) = (Vec::new(), Vec::new());

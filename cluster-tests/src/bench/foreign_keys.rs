@@ -5,7 +5,7 @@ use super::backlog::Backlog;
 use super::figures::{Figure, Spread, Target};
 use super::native;
 use super::prepared::Prepared;
-use super::weft::{self, BenchWays, SHARDS};
+use super::weft::{self, BenchChannel, SHARDS};
 use crate::servers::Flavour;
 
 pub async fn measure(flavour: Flavour, percent: u64, rounds: u32) -> Vec<Figure> {
@@ -22,7 +22,7 @@ async fn without_removals(flavour: Flavour, percent: u64, rounds: u32) -> Vec<Fi
     let plain = Prepared::make(flavour, Backlog::B, percent).await;
     let linked = Prepared::make(flavour, Backlog::Linked, percent).await;
     let mut figures = Vec::new();
-    for ways in [BenchWays::One, BenchWays::Both] {
+    for ways in [BenchChannel::One, BenchChannel::Both] {
         let mut ratios = Vec::new();
         for round in 1..=rounds {
             let mut rates = [0.0; 2];

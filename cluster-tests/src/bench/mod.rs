@@ -3,23 +3,23 @@
 //!
 //! [`backlog`] defines the workloads. [`prepared`] saves the data directories from before and after a
 //! workload, so that each run starts from the same state. [`native`] and [`weft`] catch up with it, and
-//! [`lines`] compares the two.
+//! [`comparison`] compares the two.
 //!
-//! [`binlog`], [`capture`], [`copy`], [`feed`], [`two_ways`], [`foreign_keys`], [`delay`], [`scale`],
+//! [`binlog`], [`capture`], [`copy`], [`feed`], [`two_ways`], [`foreign_keys`], [`latency_comparison`], [`scale`],
 //! [`traffic`] and [`distance`] measure Weft's other performance targets. [`report`] and [`plot`] print the
 //! results.
 
 pub mod backlog;
 pub mod binlog;
 pub mod capture;
+pub mod comparison;
 pub mod copy;
-pub mod delay;
 pub mod distance;
 pub mod feed;
 pub mod figures;
 pub mod foreign_keys;
 pub mod latency;
-pub mod lines;
+pub mod latency_comparison;
 pub mod native;
 pub mod plot;
 pub mod prepared;

@@ -31,16 +31,16 @@ async fn follow(prepared: &Prepared, port: u16, target: &Server, workers: u32) -
 }
 
 pub(super) async fn connect(prepared: &Prepared, port: u16, target: &Server, workers: u32) {
-    target.execute(&(Words::of(prepared.flavour).connect)(port, workers)).await;
+    target.execute(&(ReplicationSql::of(prepared.flavour).connect)(port, workers)).await;
 }
 
 pub(super) async fn stop(prepared: &Prepared, target: &Server) {
-    target.execute(Words::of(prepared.flavour).stop).await;
+    target.execute(ReplicationSql::of(prepared.flavour).stop).await;
 }
 
 /// The second half of [`follow`].
 pub(super) async fn run(prepared: &Prepared, target: &Server) -> Duration {
-    let words = Words::of(prepared.flavour);
+    let words = ReplicationSql::of(prepared.flavour);
     let wait = format!("SELECT {}('{}', {})", words.wait, prepared.gtids, CATCH_UP_MAX.as_secs());
     let began = Instant::now();
     target.execute(words.start).await;
@@ -60,7 +60,7 @@ pub async fn replica(prepared: &Prepared) -> (Server, Server) {
 }
 
 /// The replication statements, which differ between MariaDB and MySQL.
-struct Words {
+struct ReplicationSql {
     /// By the source's port and the number of workers.
     connect: fn(u16, u32) -> String,
     start: &'static str,
@@ -70,10 +70,10 @@ struct Words {
     status: &'static str,
 }
 
-impl Words {
-    fn of(flavour: Flavour) -> Words {
+impl ReplicationSql {
+    fn of(flavour: Flavour) -> ReplicationSql {
         match flavour {
-            Flavour::MariaDb | Flavour::MariaDb11 => Words {
+            Flavour::MariaDb | Flavour::MariaDb11 => ReplicationSql {
                 connect: |port, workers| {
                     format!(
                         "SET GLOBAL slave_parallel_threads = {workers}; CHANGE MASTER TO MASTER_HOST = '127.0.0.1', \
@@ -85,7 +85,7 @@ impl Words {
                 wait: "MASTER_GTID_WAIT",
                 status: "SHOW SLAVE STATUS",
             },
-            Flavour::MySql => Words {
+            Flavour::MySql => ReplicationSql {
                 connect: |port, workers| {
                     format!(
                         "SET GLOBAL replica_parallel_workers = {workers}; CHANGE REPLICATION SOURCE TO SOURCE_HOST = \

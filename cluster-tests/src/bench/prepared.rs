@@ -42,7 +42,7 @@ impl Prepared {
     /// The same with tables that had as many rows before, so that their files need not grow.
     pub async fn make_grown(flavour: Flavour, backlog: Backlog, percent: u64) -> Prepared {
         let server = server_with_tables(flavour, backlog).await;
-        backlog.make_room(&server, percent).await;
+        backlog.grow_table_files(&server, percent).await;
         Prepared::keep(server, backlog, percent).await
     }
 
@@ -63,7 +63,7 @@ impl Prepared {
 
     /// Writes as much at the target, in other rows.
     pub async fn write_target(&mut self, percent: u64) {
-        let options = with_room(ServerOptions::of(self.flavour, TARGET_ID));
+        let options = with_large_buffers(ServerOptions::of(self.flavour, TARGET_ID));
         let mut target = Server::start_from(&self.side("target"), options).await;
         let begin = target.binlog_position().await;
         self.backlog.write(&target, percent, 1).await;
@@ -84,7 +84,7 @@ impl Prepared {
     }
 
     fn options(&self) -> [ServerOptions; 2] {
-        [SOURCE_ID, TARGET_ID].map(|id| with_room(ServerOptions::of(self.flavour, id)))
+        [SOURCE_ID, TARGET_ID].map(|id| with_large_buffers(ServerOptions::of(self.flavour, id)))
     }
 
     async fn launch(&self, source: ServerOptions, target: ServerOptions) -> (Server, Server) {
@@ -99,7 +99,7 @@ impl Prepared {
 
     /// One more, for the same source.
     pub async fn start_another_target(&self) -> Server {
-        let options = with_room(ServerOptions::of(self.flavour, TARGET_ID + 1));
+        let options = with_large_buffers(ServerOptions::of(self.flavour, TARGET_ID + 1));
         let target = Server::start_from(&self.side("target"), options).await;
         self.warm(&target).await;
         target
@@ -133,7 +133,7 @@ impl Prepared {
 }
 
 async fn server_with_tables(flavour: Flavour, backlog: Backlog) -> Server {
-    let server = Server::start(with_room(ServerOptions::of(flavour, SOURCE_ID))).await;
+    let server = Server::start(with_large_buffers(ServerOptions::of(flavour, SOURCE_ID))).await;
     backlog.prepare(&server).await;
     server
 }
@@ -158,7 +158,7 @@ fn touch_free_memory() {
 
 /// Sizes the server so that all tables fit in memory and can be open at once, and so that writes do not soon
 /// force pages to disk.
-pub fn with_room(options: ServerOptions) -> ServerOptions {
+pub fn with_large_buffers(options: ServerOptions) -> ServerOptions {
     let options = match options.flavour {
         Flavour::MariaDb | Flavour::MariaDb11 => options.arg("--innodb-log-file-size=256M"),
         // The performance schema is on, as it is by default. A session uses only one instance of the table

@@ -7,7 +7,7 @@ use super::backlog::Backlog;
 use super::feed::{FEED, status, url};
 use super::figures::{Figure, Spread, Target};
 use super::prepared::Prepared;
-use super::weft::{BJ, BenchWays, SHARDS, Sites};
+use super::weft::{BJ, BenchChannel, SHARDS, Sites};
 use crate::nodes::PATIENCE;
 use crate::process::Process;
 use crate::servers::Flavour;
@@ -17,7 +17,7 @@ const READERS: usize = 10;
 
 /// What runs beside the channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Beside {
+enum CompetingLoad {
     Nothing,
     Readers,
     /// Unrelated programs that keep the processors busy, as a control for the cost of that alone.
@@ -28,7 +28,8 @@ pub async fn measure(flavour: Flavour, percent: u64, rounds: u32) -> Vec<Figure>
     let prepared = Prepared::make(flavour, Backlog::B, percent).await;
     let (mut beside_readers, mut beside_idlers) = (Vec::new(), Vec::new());
     for round in 0..rounds as usize {
-        let (mut order, mut rates) = ([Beside::Nothing, Beside::Readers, Beside::Idlers], [0.0; 3]);
+        let (mut order, mut rates) =
+            ([CompetingLoad::Nothing, CompetingLoad::Readers, CompetingLoad::Idlers], [0.0; 3]);
         order.rotate_left(round % 3);
         for beside in order {
             rates[beside as usize] = channel_rate(&prepared, beside).await;
@@ -48,14 +49,14 @@ pub async fn measure(flavour: Flavour, percent: u64, rounds: u32) -> Vec<Figure>
 }
 
 /// In rows a second.
-async fn channel_rate(prepared: &Prepared, beside: Beside) -> f64 {
-    let sites = Sites::paused(prepared, false, (BenchWays::One, SHARDS), FEED).await;
+async fn channel_rate(prepared: &Prepared, beside: CompetingLoad) -> f64 {
+    let sites = Sites::paused(prepared, false, (BenchChannel::One, SHARDS), FEED).await;
     let changes = url(&sites, "/changes?after=oldest");
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let (count, program) = match beside {
-        Beside::Nothing => (0, &[][..]),
-        Beside::Readers => (READERS, &["curl", "-sfN", "--noproxy", "*", &changes][..]),
-        Beside::Idlers => (processors, &["sha256sum", "/dev/zero"][..]),
+        CompetingLoad::Nothing => (0, &[][..]),
+        CompetingLoad::Readers => (READERS, &["curl", "-sfN", "--noproxy", "*", &changes][..]),
+        CompetingLoad::Idlers => (processors, &["sha256sum", "/dev/zero"][..]),
     };
     // Readers would be on other machines, so they get only what the processors have left.
     let idling = |_| {
@@ -64,7 +65,7 @@ async fn channel_rate(prepared: &Prepared, beside: Beside) -> f64 {
         Process::spawn(command)
     };
     let _running: Vec<Process> = (0..count).map(idling).collect();
-    let readers = if beside == Beside::Readers { READERS } else { 0 };
+    let readers = if beside == CompetingLoad::Readers { READERS } else { 0 };
     let all_read =
         async || (status(&sites).await?.reader_count == readers).then_some(()).ok_or_else(String::new);
     watch_for(PATIENCE, "all readers have begun", all_read).await;

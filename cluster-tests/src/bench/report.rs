@@ -5,21 +5,21 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use super::comparison::{NativeComparison, Round};
 use super::figures::{Figure, Spread, Target, number};
-use super::lines::{Race, Round};
 use super::plot;
 
 /// All that a run measured.
 #[derive(Debug, Default)]
 pub struct Report {
-    pub races: Vec<Race>,
+    pub races: Vec<NativeComparison>,
     /// The results of all benchmarks other than the comparisons with native replication.
     pub others: Vec<Figure>,
 }
 
 impl Report {
     fn figures(&self) -> Vec<Figure> {
-        let races = self.races.iter().flat_map(Race::figures);
+        let races = self.races.iter().flat_map(NativeComparison::figures);
         races.chain(self.memory()).chain(self.others.iter().cloned()).collect()
     }
 
@@ -79,7 +79,7 @@ impl Report {
             json!({ "what": figure.what, "unit": figure.unit, "measured": figure.measured.json(),
                 "target": figure.target.to_string(), "met": figure.is_met() })
         });
-        let races: Vec<Value> = self.races.iter().map(Race::json).collect();
+        let races: Vec<Value> = self.races.iter().map(NativeComparison::json).collect();
         json!({ "races": races, "figures": figures.collect::<Vec<Value>>() })
     }
 }

@@ -3,8 +3,8 @@
 
 use super::backlog::Backlog;
 use super::figures::{Figure, Spread, Target};
-use super::prepared::{Prepared, with_room};
-use super::weft::{self, BenchWays};
+use super::prepared::{Prepared, with_large_buffers};
+use super::weft::{self, BenchChannel};
 use crate::nodes::Deployment;
 use crate::servers::{Flavour, Server, ServerOptions};
 
@@ -20,8 +20,8 @@ pub async fn tables(flavour: Flavour, percent: u64, rounds: u32) -> Vec<Figure> 
     let many = Prepared::make_grown(flavour, Backlog::Spread, LENGTH * percent).await;
     let (mut ratios, mut memory_mib) = (Vec::new(), Vec::new());
     for round in 1..=rounds {
-        let one = weft::catch_up(&one, false, BenchWays::One, weft::SHARDS).await.cpu_ms();
-        let many = weft::catch_up(&many, false, BenchWays::One, weft::SHARDS).await;
+        let one = weft::catch_up(&one, false, BenchChannel::One, weft::SHARDS).await.cpu_ms();
+        let many = weft::catch_up(&many, false, BenchChannel::One, weft::SHARDS).await;
         memory_mib.push(many.memory_mib as f64);
         let many = many.cpu_ms();
         eprintln!("  round {round}: CPU ms per 1,000 rows: {one:.1} into one table, {many:.1} into 1,000");
@@ -42,7 +42,7 @@ pub async fn tables(flavour: Flavour, percent: u64, rounds: u32) -> Vec<Figure> 
 /// Measures the memory of a node whose ledger has ten million keys.
 pub async fn ledger(percent: u64) -> Vec<Figure> {
     const TRANSACTIONS: u64 = 100;
-    let source = Server::start(with_room(ServerOptions::new(1))).await;
+    let source = Server::start(with_large_buffers(ServerOptions::new(1))).await;
     let other = Server::start(ServerOptions::new(2)).await;
     source.execute("CREATE DATABASE bench; CREATE TABLE bench.keyed (id INT PRIMARY KEY)").await;
     let channel = "[channels.bench]\nbetween = [\"sh.main\", \"bj.main\"]\ntables = [\"bench.*\"]\n";

@@ -14,7 +14,7 @@ use super::backlog::Backlog;
 use super::figures::{Figure, Spread, Target};
 use super::latency::{self, InsertLoad};
 use super::prepared::Prepared;
-use super::weft::{BJ, BenchWays, SH, SHARDS, Sites};
+use super::weft::{BJ, BenchChannel, SH, SHARDS, Sites};
 use crate::nodes::{PATIENCE, run_program};
 use crate::servers::{Flavour, Server};
 use crate::wait::wait_until;
@@ -49,7 +49,7 @@ async fn send(request: RequestBuilder) -> Value {
 }
 
 async fn running_pair(prepared: &Prepared) -> Sites {
-    let sites = Sites::start(prepared, false, BenchWays::Both, SHARDS).await;
+    let sites = Sites::start(prepared, false, BenchChannel::Both, SHARDS).await;
     sites.wait_target(&prepared.end).await;
     sites
 }
@@ -171,7 +171,7 @@ async fn mapped_pair(prepared: &Prepared, column: &str) -> Sites {
          initial = {{ sh = \"0-1023\" }}\ndrain = \"0s\"\n",
         tables.collect::<Vec<_>>().join(", ")
     );
-    let sites = Sites::paused(prepared, false, (BenchWays::Both, SHARDS), &map).await;
+    let sites = Sites::paused(prepared, false, (BenchChannel::Both, SHARDS), &map).await;
     for node in [SH, BJ] {
         let url = format!("{}/v1/homes/bench", sites.deployment.admin_url(node));
         wait_until(PATIENCE, "the site has the map", async || {
@@ -232,7 +232,7 @@ async fn rates_with_a_map(flavour: Flavour, percent: u64, rounds: u32) -> Vec<f6
     let seconds = async |has_map: bool| {
         let sites = match has_map {
             true => mapped_pair(&prepared, "id").await,
-            false => Sites::paused(&prepared, false, (BenchWays::Both, SHARDS), "").await,
+            false => Sites::paused(&prepared, false, (BenchChannel::Both, SHARDS), "").await,
         };
         let began = Instant::now();
         sites.order(BJ, "resume").await;

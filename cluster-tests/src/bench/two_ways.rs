@@ -3,7 +3,7 @@
 
 use super::figures::{Figure, Spread, Target};
 use super::prepared::Prepared;
-use super::weft::{self, BenchWays};
+use super::weft::{self, BenchChannel};
 use crate::bench::backlog::Backlog;
 use crate::servers::Flavour;
 
@@ -14,8 +14,10 @@ pub async fn measure(flavour: Flavour, percent: u64, rounds: u32) -> Vec<Figure>
     two_sided.write_target(percent).await;
     let (mut against_one_way, mut at_once) = (Vec::new(), Vec::new());
     for round in 1..=rounds {
-        let one_way = weft::catch_up(&one_sided, false, BenchWays::One, weft::SHARDS).await.rows_per_second();
-        let alone = weft::catch_up(&one_sided, false, BenchWays::Both, weft::SHARDS).await.rows_per_second();
+        let one_way =
+            weft::catch_up(&one_sided, false, BenchChannel::One, weft::SHARDS).await.rows_per_second();
+        let alone =
+            weft::catch_up(&one_sided, false, BenchChannel::Both, weft::SHARDS).await.rows_per_second();
         let both = weft::catch_up_both(&two_sided).await;
         eprintln!(
             "  round {round}: one way {one_way:.0} rows/s, last-write-wins {alone:.0}, both at once {both:.0?}"
@@ -50,11 +52,11 @@ pub async fn measure_merging(
         for round in 1..=rounds {
             let run = async |ways| weft::catch_up(&prepared, false, ways, weft::SHARDS).await;
             // Each goes first in every second round.
-            let first = if round % 2 == 0 { Some(run(BenchWays::Merged).await) } else { None };
-            let plain = run(BenchWays::Both).await;
+            let first = if round % 2 == 0 { Some(run(BenchChannel::Merged).await) } else { None };
+            let plain = run(BenchChannel::Both).await;
             let merged = match first {
                 Some(merged) => merged,
-                None => run(BenchWays::Merged).await,
+                None => run(BenchChannel::Merged).await,
             };
             eprintln!("  {backlog:?}, round {round}: last-write-wins {plain:?}, merge {merged:?}");
             ratios.push(merged.rows_per_second() / plain.rows_per_second());

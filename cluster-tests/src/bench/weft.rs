@@ -7,9 +7,9 @@ use mysql_async::Row;
 use mysql_async::prelude::Queryable;
 use weft_actors::ports::SourceWriter;
 use weft_actors::status::ChannelState;
-use weft_core::binlog::begin::BinlogPlace;
-use weft_core::gtid::GtidPosition;
-use weft_core::scn::Scn;
+use weft_core::capture::binlog::start_position::StartPosition;
+use weft_core::common::gtid::GtidPosition;
+use weft_core::common::scn::Scn;
 use weft_mysql::source::ServerSource;
 
 use super::prepared::{BinlogPosition, Prepared};
@@ -40,7 +40,7 @@ pub const SHARDS_TRIED: [u16; 3] = [1, 2, 4];
 
 /// What the channel does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BenchWays {
+pub enum BenchChannel {
     /// `conflict = "none"`, from the source to the target.
     One,
     /// Last-write-wins between the two.
@@ -49,21 +49,21 @@ pub enum BenchWays {
     Merged,
 }
 
-impl BenchWays {
+impl BenchChannel {
     pub fn name(self) -> &'static str {
         match self {
-            BenchWays::One => "one way",
-            BenchWays::Both => "last-write-wins",
-            BenchWays::Merged => "merge",
+            BenchChannel::One => "one way",
+            BenchChannel::Both => "last-write-wins",
+            BenchChannel::Merged => "merge",
         }
     }
 
     /// The channel's text; it begins where the backlogs do.
     fn channel(self, prepared: &Prepared, shards: u16) -> String {
         let ends = match self {
-            BenchWays::One => "from = \"sh.main\"\nto = \"bj.main\"\nconflict = \"none\"",
-            BenchWays::Both => "between = [\"sh.main\", \"bj.main\"]\nconflict = \"last-write-wins\"",
-            BenchWays::Merged => {
+            BenchChannel::One => "from = \"sh.main\"\nto = \"bj.main\"\nconflict = \"none\"",
+            BenchChannel::Both => "between = [\"sh.main\", \"bj.main\"]\nconflict = \"last-write-wins\"",
+            BenchChannel::Merged => {
                 "between = [\"sh.main\", \"bj.main\"]\nconflict = \"merge\"\ndecides = \"bj\"\nsums = [\"bench.*.k\"]"
             }
         };
@@ -93,7 +93,7 @@ pub struct Sites {
 
 impl Sites {
     /// Starts all, and comes back when the source's binlog begins to be read.
-    pub async fn start(prepared: &Prepared, durable: bool, ways: BenchWays, shards: u16) -> Sites {
+    pub async fn start(prepared: &Prepared, durable: bool, ways: BenchChannel, shards: u16) -> Sites {
         let (source, target) = prepared.start(durable).await;
         let channel = ways.channel(prepared, shards);
         let deployment = Deployment::new(&SITES, &[&source, &target], "", &channel);
@@ -103,7 +103,7 @@ impl Sites {
     /// As [`Sites::start`] with no node at the target, and with `more` in the configuration.
     pub async fn source_alone(prepared: &Prepared, more: &str) -> Sites {
         let (source, target) = prepared.start(false).await;
-        let channel = BenchWays::One.channel(prepared, SHARDS) + more;
+        let channel = BenchChannel::One.channel(prepared, SHARDS) + more;
         let deployment = Deployment::new(&SITES, &[&source, &target], "", &channel);
         Sites::begin(prepared, source, target, deployment, &[SH]).await.reading().await
     }
@@ -173,7 +173,7 @@ pub struct TwoWayCascade {
 
 /// As [`catch_up`], but also waits for what the target's cascade sends back. The memory includes that.
 pub async fn cascade_two_ways(prepared: &Prepared) -> TwoWayCascade {
-    let sites = Sites::paused(prepared, false, (BenchWays::Both, SHARDS), "").await;
+    let sites = Sites::paused(prepared, false, (BenchChannel::Both, SHARDS), "").await;
     let began = Instant::now();
     sites.order(BJ, "resume").await;
     sites.wait_target(&prepared.end).await;
@@ -196,7 +196,7 @@ pub async fn cascade_two_ways(prepared: &Prepared) -> TwoWayCascade {
 
 /// Resumes a paused direction and measures how it catches up, just as a stopped replica would be started. The
 /// CPU time includes capture.
-pub async fn catch_up(prepared: &Prepared, durable: bool, ways: BenchWays, shards: u16) -> CatchUp {
+pub async fn catch_up(prepared: &Prepared, durable: bool, ways: BenchChannel, shards: u16) -> CatchUp {
     let sites = Sites::paused(prepared, durable, (ways, shards), "").await;
     let began = Instant::now();
     sites.order(BJ, "resume").await;
@@ -213,7 +213,7 @@ impl Sites {
     pub async fn paused(
         prepared: &Prepared,
         durable: bool,
-        (ways, shards): (BenchWays, u16),
+        (ways, shards): (BenchChannel, u16),
         more: &str,
     ) -> Sites {
         let (source, target) = prepared.start(durable).await;
@@ -229,7 +229,7 @@ impl Sites {
         nodes: &[NetworkHost; 2],
     ) -> Sites {
         let (source, target) = prepared.start_on(servers).await;
-        let channel = BenchWays::One.channel(prepared, SHARDS);
+        let channel = BenchChannel::One.channel(prepared, SHARDS);
         let deployment = Deployment::networked(&SITES, nodes, &[&source, &target], "", &channel);
         Sites::pausing(prepared, source, target, deployment).await
     }
@@ -249,7 +249,7 @@ impl Sites {
     /// The same with both directions paused, between two servers that each have a backlog.
     async fn both_paused(prepared: &Prepared, end_at_target: &BinlogPosition) -> Sites {
         let (source, target) = prepared.start(false).await;
-        let channel = BenchWays::Both.channel(prepared, SHARDS);
+        let channel = BenchChannel::Both.channel(prepared, SHARDS);
         let deployment = Deployment::new(&SITES, &[&source, &target], "", &channel);
         let mut sites = Sites::begin(prepared, source, target, deployment, &[SH]).await;
         // Each direction is paused while the other site has no node. A pause survives a restart of the node.
@@ -327,7 +327,7 @@ async fn set_up(prepared: &Prepared, source: &Server, target: &Server) {
     let at_target = prepared.at_target.as_ref().map(|(begin, _)| begin);
     let instances = [("sh.main", source, Some(&prepared.begin)), ("bj.main", target, at_target)];
     for (instance, server, begin) in instances {
-        let place = begin.map(|(file, position)| BinlogPlace {
+        let place = begin.map(|(file, position)| StartPosition {
             file: file.clone(),
             position: *position,
             gtids: GtidPosition::default(),

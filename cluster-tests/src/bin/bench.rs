@@ -8,11 +8,12 @@ use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
 use cluster_tests::bench::backlog::Backlog;
-use cluster_tests::bench::lines::Race;
+use cluster_tests::bench::comparison::NativeComparison;
 use cluster_tests::bench::prepared::Prepared;
 use cluster_tests::bench::report::Report;
 use cluster_tests::bench::{
-    binlog, capture, copy, delay, distance, feed, foreign_keys, readers, scale, traffic, two_ways,
+    binlog, capture, copy, distance, feed, foreign_keys, latency_comparison, readers, scale, traffic,
+    two_ways,
 };
 use cluster_tests::servers::Flavour;
 
@@ -148,7 +149,9 @@ async fn race(args: &BenchArgs, flavour: Flavour, backlog: Backlog, report: &mut
     let prepared = Prepared::make(flavour, backlog, args.percent).await;
     for durable in args.safeties() {
         eprintln!("{backlog:?} on {}, {}", flavour.name(), if durable { "durable" } else { "relaxed" });
-        report.races.push(Race::run(&prepared, durable, (args.workers, args.shards), args.rounds).await);
+        report
+            .races
+            .push(NativeComparison::run(&prepared, durable, (args.workers, args.shards), args.rounds).await);
     }
 }
 
@@ -181,7 +184,7 @@ async fn measure(args: &BenchArgs, part: BenchPart, flavour: Flavour, report: &m
             )
             .await
         }
-        BenchPart::Latency => delay::measure(flavour, rounds).await,
+        BenchPart::Latency => latency_comparison::measure(flavour, rounds).await,
         BenchPart::Wait => traffic::waits(flavour, rounds).await,
         BenchPart::Switchover => traffic::switchovers(flavour, rounds).await,
         BenchPart::Homes => traffic::homes(flavour, percent, rounds).await,

@@ -8,7 +8,7 @@ pub mod statement;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-pub use channel::{CaseDirection, CaseWays, Channel, Precedence};
+pub use channel::{CaseDirection, CaseTopology, Channel, Precedence};
 use schema::{Ddl, KeyKind, Table, TableChange, VAST};
 use statement::CaseStatement;
 
@@ -21,7 +21,7 @@ pub struct CasePart(pub u32);
 pub const XA_START: &str = "XA START 'x'";
 
 /// What is left out.
-pub type LeftOut = BTreeSet<CasePart>;
+pub type RemovedParts = BTreeSet<CasePart>;
 
 /// A site.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -153,7 +153,7 @@ impl Case {
     }
 
     /// Whether its values are near the size of a packet.
-    pub fn is_tight(&self) -> bool {
+    pub fn has_huge_values(&self) -> bool {
         self.tables[0].columns.iter().any(|column| column.name == VAST)
     }
 
@@ -173,22 +173,22 @@ impl Case {
 
     /// Whether a site that does not merge may make a compensating write for a column that a third site's
     /// change lacks.
-    pub fn may_answer_beside_a_merge(&self) -> bool {
+    pub fn may_compensate_beside_a_merge(&self) -> bool {
         let mut changes = self.phases.iter().flat_map(|phase| &phase.ddl).map(|ddl| &ddl.change);
-        self.channel.ways == CaseWays::Mesh
+        self.channel.ways == CaseTopology::Mesh
             && self.channel.has_sums()
             && changes.any(|change| matches!(change, TableChange::AddColumn(_) | TableChange::DropColumn(_)))
     }
 
     /// The statements that make the tables at a side.
-    pub fn creates(&self, side: Side, out: &LeftOut, tables: &[String]) -> Vec<String> {
+    pub fn creates(&self, side: Side, out: &RemovedParts, tables: &[String]) -> Vec<String> {
         let parent = Some(tables[0].as_str()).filter(|_| !out.contains(&self.tables[0].part));
         let kept = self.tables.iter().zip(tables).filter(|(table, _)| !out.contains(&table.part));
         kept.map(|(table, name)| table.create(name, parent, self.is_reversed(side), out)).collect()
     }
 
     /// The statements that alter the tables for a phase at a side. Those that a channel replicates are the same at all.
-    pub fn alters(&self, phase: usize, side: Side, out: &LeftOut, tables: &[String]) -> Vec<String> {
+    pub fn alters(&self, phase: usize, side: Side, out: &RemovedParts, tables: &[String]) -> Vec<String> {
         let CasePhase { ddl, order, .. } = &self.phases[phase];
         let is_reversed = self.is_reversed(if self.channel.replicates_ddl() { order[0] } else { side });
         // Each statement that changes a type copies its table: so there is one for all columns.
@@ -203,7 +203,13 @@ impl Case {
     }
 
     /// Those of them that the side runs [ahead](CasePhase::ahead).
-    pub fn alters_ahead(&self, phase: usize, side: Side, out: &LeftOut, tables: &[String]) -> Vec<String> {
+    pub fn alters_ahead(
+        &self,
+        phase: usize,
+        side: Side,
+        out: &RemovedParts,
+        tables: &[String],
+    ) -> Vec<String> {
         let CasePhase { ddl, ahead, .. } = &self.phases[phase];
         let later = ddl.iter().map(|ddl| ddl.part).filter(|part| !ahead.contains(&(side, *part)));
         self.alters(phase, side, &later.chain(out.iter().copied()).collect(), tables)
@@ -214,13 +220,19 @@ impl Case {
     }
 
     /// The inserts of a side's old rows as SQL.
-    pub fn old_rows(&self, side: Side, out: &LeftOut, tables: &[String]) -> Vec<String> {
+    pub fn old_rows(&self, side: Side, out: &RemovedParts, tables: &[String]) -> Vec<String> {
         let kept = self.old_rows[side as usize].iter().filter(|insert| !out.contains(&insert.part));
         kept.flat_map(|insert| insert.sql(self, out, tables)).collect()
     }
 
     /// The transactions of a phase at a side as SQL, `tables` being the names of its tables.
-    pub fn writes(&self, phase: usize, side: Side, out: &LeftOut, tables: &[String]) -> Vec<Vec<String>> {
+    pub fn writes(
+        &self,
+        phase: usize,
+        side: Side,
+        out: &RemovedParts,
+        tables: &[String],
+    ) -> Vec<Vec<String>> {
         let transactions = self.phases[phase].writes[side as usize].iter();
         let kept = transactions.filter(|transaction| !out.contains(&transaction.part));
         let texts = kept.map(|transaction| {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use super::case::{Case, CaseRows, CaseWays, LeftOut, Path, Side};
+use super::case::{Case, CaseRows, CaseTopology, Path, RemovedParts, Side};
 
 /// Most rows of one table that are printed.
 const ROWS_SHOWN: usize = 8;
@@ -69,7 +69,7 @@ impl Difference {
     }
 
     /// Whether a direction has to be helped before another case runs.
-    pub fn stands_still(&self) -> bool {
+    pub fn is_stall(&self) -> bool {
         matches!(self, Difference::Stopped(_) | Difference::NotArriving(_))
     }
 
@@ -132,12 +132,12 @@ fn only(f: &mut fmt::Formatter<'_>, name: &str, rows: &[String], others: &[Strin
 }
 
 /// The statements of a case, `names` being its tables.
-pub fn script(case: &Case, out: &LeftOut, names: &[String]) -> String {
+pub fn script(case: &Case, out: &RemovedParts, names: &[String]) -> String {
     let ways = match case.channel.ways {
-        CaseWays::One => "one way, sh to bj",
-        CaseWays::Two => "two ways",
-        CaseWays::Chain => "a chain",
-        CaseWays::Mesh => "a mesh",
+        CaseTopology::One => "one way, sh to bj",
+        CaseTopology::Two => "two ways",
+        CaseTopology::Chain => "a chain",
+        CaseTopology::Mesh => "a mesh",
     };
     let path = if case.path == Path::Replay { "by replay" } else { "by SQL" };
     let mut text = format!("-- {ways}, {path}, channel {}\n{};\n", case.channel.name, case.set_zone());
@@ -153,7 +153,7 @@ pub fn script(case: &Case, out: &LeftOut, names: &[String]) -> String {
     if case.has_own_column {
         text += "-- bj's tables get one more column, and these rows a value in it\n";
     }
-    if case.is_tight() {
+    if case.has_huge_values() {
         text += "-- max_allowed_packet is 4 MiB, until a stop names another size\n";
     }
     for (number, phase) in case.phases.iter().enumerate() {

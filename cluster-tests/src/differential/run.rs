@@ -3,10 +3,10 @@
 
 use std::time::{Duration, Instant};
 
-use super::bench::{Bench, Ran};
-use super::case::{Case, Channel, LeftOut};
+use super::case::{Case, Channel, RemovedParts};
 use super::generate;
 use super::report::{Difference, script};
+use super::rig::{CaseCounts, TestRig};
 use super::shrink::{Limits, shrink};
 use crate::servers::Flavour;
 use crate::unjudged;
@@ -121,25 +121,25 @@ async fn run_cases(
     if chosen.is_empty() {
         return;
     }
-    let mut bench = Bench::start(&chosen, flavours).await;
+    let mut rig = TestRig::start(&chosen, flavours).await;
     let began = Instant::now();
-    let mut total = Ran::default();
+    let mut total = CaseCounts::default();
     let cases = rounds.seeds(began).map(|seed| draw(seed, channels, flavours));
     for case in cases.filter(|case| rounds.channels.contains(&case.channel)) {
-        if !bench.can_run(&case) {
+        if !rig.can_run(&case) {
             continue;
         }
-        if bench.is_full() {
-            verify(&bench);
-            bench = bench.another().await;
+        if rig.is_full() {
+            verify(&rig);
+            rig = rig.another().await;
         }
-        match bench.run(&case, &LeftOut::new()).await {
+        match rig.run(&case, &RemovedParts::new()).await {
             Ok(ran) => total += ran,
-            Err(difference) => fail(bench, &case, difference, test).await,
+            Err(difference) => fail(rig, &case, difference, test).await,
         }
     }
-    verify(&bench);
-    let Ran { cases, statements, refused, rows, winners_unjudged, writers_unjudged } = total;
+    verify(&rig);
+    let CaseCounts { cases, statements, refused, rows, winners_unjudged, writers_unjudged } = total;
     eprintln!(
         "{cases} cases in {:.1} s: {statements} statements, {refused} of them refused; {rows} rows compared; \
          {} cases not fully judged",
@@ -159,22 +159,22 @@ async fn run_cases(
     }
 }
 
-fn verify(bench: &Bench) {
-    if let Err(difference) = bench.verify() {
+fn verify(rig: &TestRig) {
+    if let Err(difference) = rig.verify() {
         panic!("{difference}the name of a table begins with its seed");
     }
 }
 
-async fn fail(mut bench: Bench, case: &Case, first: Difference, test: &str) -> ! {
+async fn fail(mut rig: TestRig, case: &Case, first: Difference, test: &str) -> ! {
     let names: Vec<String> = (0..case.tables.len()).map(|at| format!("t{at}")).collect();
     let again = format!("again: WEFT_SEED={} make one TEST=differential::{test}", case.seed);
     if !first.shrinks() || std::env::var_os("WEFT_WHOLE").is_some() {
-        panic!("seed {}: {first}\n{}\n{again}", case.seed, script(case, &LeftOut::new(), &names));
+        panic!("seed {}: {first}\n{}\n{again}", case.seed, script(case, &RemovedParts::new(), &names));
     }
     // What hangs on timing may not come again, and the smaller cases fill the logs.
-    eprintln!("seed {}: {first}{again}\n{}now without what it does not need …", case.seed, bench.logs());
-    bench.hurry();
-    let mut stands_still = first.stands_still();
+    eprintln!("seed {}: {first}{again}\n{}now without what it does not need …", case.seed, rig.logs());
+    rig.hurry();
+    let mut is_stall = first.is_stall();
     let mut last = first.clone();
     let out = shrink(
         &case.parts_from_large_to_small(),
@@ -182,12 +182,12 @@ async fn fail(mut bench: Bench, case: &Case, first: Difference, test: &str) -> !
         |out| script(case, out, &names),
         async |out| {
             for _ in 0..RUNS_A_TRY {
-                if stands_still && !bench.go_on().await {
-                    bench = bench.another().await;
-                    bench.hurry();
+                if is_stall && !rig.go_on().await {
+                    rig = rig.another().await;
+                    rig.hurry();
                 }
-                let ran = bench.run(case, out).await;
-                stands_still = ran.as_ref().is_err_and(Difference::stands_still);
+                let ran = rig.run(case, out).await;
+                is_stall = ran.as_ref().is_err_and(Difference::is_stall);
                 if let Err(difference) = ran
                     && difference.kind() == first.kind()
                 {

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::case::{CasePart, LeftOut};
+use super::case::{CasePart, RemovedParts};
 
 /// How long to go on.
 #[derive(Debug, Clone, Copy)]
@@ -17,10 +17,10 @@ pub struct Limits {
 pub async fn shrink(
     levels: &[Vec<CasePart>],
     limits: Limits,
-    text: impl Fn(&LeftOut) -> String,
-    mut differs: impl AsyncFnMut(&LeftOut) -> bool,
-) -> LeftOut {
-    let mut out = LeftOut::new();
+    text: impl Fn(&RemovedParts) -> String,
+    mut differs: impl AsyncFnMut(&RemovedParts) -> bool,
+) -> RemovedParts {
+    let mut out = RemovedParts::new();
     let mut tries = 0;
     let began = Instant::now();
     loop {
@@ -60,31 +60,32 @@ mod tests {
         vec![(0..7).map(CasePart).collect(), (7..100).map(CasePart).collect()]
     }
 
-    fn left(out: &LeftOut) -> Vec<u32> {
+    fn left(out: &RemovedParts) -> Vec<u32> {
         (0..100).filter(|part| !out.contains(&CasePart(*part))).collect()
     }
 
-    fn text(out: &LeftOut) -> String {
+    fn text(out: &RemovedParts) -> String {
         format!("{:?}", left(out))
     }
 
     #[tokio::test]
     async fn only_what_the_difference_needs_is_left() {
-        let needs = async |out: &LeftOut| [3, 17, 18, 99].iter().all(|part| !out.contains(&CasePart(*part)));
+        let needs =
+            async |out: &RemovedParts| [3, 17, 18, 99].iter().all(|part| !out.contains(&CasePart(*part)));
         assert_eq!(left(&shrink(&levels(), LIMITS, text, needs).await), [3, 17, 18, 99]);
     }
 
     #[tokio::test]
     async fn what_another_part_held_in_place_goes_after_it() {
         // 2 may go only once 50 is gone.
-        let needs = async |out: &LeftOut| !out.contains(&CasePart(2)) || out.contains(&CasePart(50));
+        let needs = async |out: &RemovedParts| !out.contains(&CasePart(2)) || out.contains(&CasePart(50));
         assert_eq!(left(&shrink(&levels(), LIMITS, text, needs).await), Vec::<u32>::new());
     }
 
     #[tokio::test]
     async fn no_more_is_tried_than_allowed() {
         let mut tried = 0;
-        let count = async |_: &LeftOut| {
+        let count = async |_: &RemovedParts| {
             tried += 1;
             false
         };

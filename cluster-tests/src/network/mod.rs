@@ -3,11 +3,11 @@
 //!
 //! The test's thread moves into its own namespace, where each site is a bridge and each [`NetworkHost`] is
 //! connected to one bridge. The kernel carries packets within a site. Packets between sites pass the
-//! [`SiteLine`], which delays and drops some. No namespace has a name, so everything ends with the test
+//! [`WanLink`], which delays and drops some. No namespace has a name, so everything ends with the test
 //! process, and nothing else on the machine is touched.
 
 mod host;
-mod line;
+mod wan;
 
 use std::fs::File;
 use std::io;
@@ -19,12 +19,12 @@ use std::thread;
 use rustix::thread::{UnshareFlags, unshare_unsafe};
 
 pub use host::NetworkHost;
-pub use line::SiteLine;
+pub use wan::WanLink;
 
 /// Sites in a network, and its hosts.
 pub struct Network {
     /// All that goes from site to site.
-    pub line: SiteLine,
+    pub line: WanLink,
     hosts: Vec<NetworkHost>,
 }
 
@@ -50,7 +50,7 @@ impl Network {
 
     fn try_lay(sites: u8) -> Result<Network, String> {
         unshare().map_err(|cause| format!("no network namespace can be made: {cause}"))?;
-        let line = SiteLine::open().map_err(|cause| format!("/dev/net/tun cannot be used: {cause}"))?;
+        let line = WanLink::open().map_err(|cause| format!("/dev/net/tun cannot be used: {cause}"))?;
         let mut script = "
             ip link set lo up
             echo 1 > /proc/sys/net/ipv4/ip_forward

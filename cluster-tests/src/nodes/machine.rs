@@ -9,9 +9,9 @@ use super::Deployment;
 use crate::process::{MovableClock, on_small_disk};
 
 /// A file that occupies all free space on a disk, until it is dropped.
-pub struct Filled(PathBuf);
+pub struct DiskFiller(PathBuf);
 
-impl Drop for Filled {
+impl Drop for DiskFiller {
     fn drop(&mut self) {
         // The node may have been killed, and its disk is gone with it.
         let _ = fs::remove_file(&self.0);
@@ -42,7 +42,7 @@ impl Deployment {
     }
 
     /// Leaves no room on the small disk of a running node.
-    pub fn fill_disk(&self, index: usize) -> Filled {
+    pub fn fill_disk(&self, index: usize) -> DiskFiller {
         let inside = self.sites[index].data.strip_prefix("/").expect("an absolute path").join("filler");
         let path = PathBuf::from(format!("/proc/{}/root", self.process(index).id())).join(inside);
         let mut file = File::create(&path).expect("there is room for a name");
@@ -55,7 +55,7 @@ impl Deployment {
             };
             assert_eq!(full.kind(), ErrorKind::StorageFull, "{full}");
         }
-        Filled(path)
+        DiskFiller(path)
     }
 
     /// Starts a node whose clock can be moved.

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use weft_actors::status::{ChannelState, ChannelStatus};
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::{Deployment, PATIENCE};
 use crate::wait::wait_until;

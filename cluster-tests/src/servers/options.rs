@@ -168,8 +168,8 @@ impl ServerOptions {
                 "--innodb-buffer-pool-instances=1",
             ]),
         };
-        if crate::thrift::is_thrifty() {
-            command.args(thrifty_args(self.flavour));
+        if crate::profile::is_quick_profile() {
+            command.args(small_buffer_args(self.flavour));
         }
         command.args(self.flavour.layout_args());
         command.args(match self.durable {
@@ -187,7 +187,7 @@ impl ServerOptions {
 
 /// Returns arguments that shrink buffers which no test fills. Touching them for the first time is half the
 /// cost of a start.
-fn thrifty_args(flavour: Flavour) -> &'static [&'static str] {
+fn small_buffer_args(flavour: Flavour) -> &'static [&'static str] {
     match flavour {
         Flavour::MariaDb => &["--key-buffer-size=64K", "--aria-pagecache-buffer-size=4M"],
         // It would draw an RSA key at each start, for seconds.

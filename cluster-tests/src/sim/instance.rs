@@ -6,14 +6,14 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use weft_actors::binlog::args::ReplicatorArgs;
 use weft_actors::ports::{CaptureStart, ChannelStart, Clock};
-use weft_core::stamp::ClockQuestion;
-use weft_core::time::Micros;
+use weft_core::capture::stamp::ClockRequest;
+use weft_core::common::time::Micros;
 
 use super::coverage::{Situation, saw_if};
-use super::database::{Database, Logged, SessionId};
-use super::row::{RowPlace, TABLES};
+use super::database::{Database, LoggedTransaction, SessionId};
+use super::row::{ModelRowId, TABLES};
 use super::time::{MachineClock, now_ms};
-use super::topology::InstancePlace;
+use super::topology::ModelInstanceId;
 
 /// A session whose client vanished without closing it ends after this many milliseconds.
 const ABANDONED_MS: u64 = 15_000;
@@ -25,7 +25,7 @@ const SERVER_ID_STEP: u32 = 100;
 pub struct Instance {
     /// Full name, `site.instance`.
     pub name: Arc<str>,
-    pub place: InstancePlace,
+    pub place: ModelInstanceId,
     pub clock: MachineClock,
     server: Arc<Mutex<ModelServer>>,
 }
@@ -40,9 +40,9 @@ pub struct ModelServer {
     /// By channel.
     pub starts: BTreeMap<String, ChannelStart>,
     /// The first answer to each.
-    pub clocks: BTreeMap<ClockQuestion, Micros>,
+    pub clocks: BTreeMap<ClockRequest, Micros>,
     /// `weft.copy`: the table and the last id that are filled, each with the length of the binlog then.
-    pub filled: Vec<(RowPlace, usize)>,
+    pub filled: Vec<(ModelRowId, usize)>,
     /// Of the node that serves the instance now.
     pub capturer: Option<Arc<ReplicatorArgs>>,
     /// Nobody answers.
@@ -60,9 +60,9 @@ pub struct ModelServer {
     /// This many transactions were sent to some dump.
     pub sent: usize,
     /// The transactions that crashes and promotions have lost.
-    pub lost: Vec<Logged>,
+    pub lost: Vec<LoggedTransaction>,
     /// What all servers before this one logged, at their places.
-    pub logged_before: Vec<Logged>,
+    pub logged_before: Vec<LoggedTransaction>,
     /// Whether a lost transaction had been sent to a dump, so that capture may stop.
     pub is_set_back: bool,
     /// So many transactions are in no binlog file any more.
@@ -101,7 +101,7 @@ impl ModelServer {
         self.abandoned.push((now_ms() + ABANDONED_MS, session));
     }
 
-    pub fn filled_to(&self) -> RowPlace {
+    pub fn filled_to(&self) -> ModelRowId {
         self.filled.last().map_or((0, 0), |(place, _)| *place)
     }
 
@@ -142,7 +142,7 @@ impl ModelServer {
     }
 
     /// At whichever server's place. Its GTID alone does not say: after a crash that is given again.
-    pub fn has_lost(&self, logged: &Logged) -> bool {
+    pub fn has_lost(&self, logged: &LoggedTransaction) -> bool {
         self.lost
             .iter()
             .any(|lost| (lost.gtid, lost.time, &lost.events) == (logged.gtid, logged.time, &logged.events))
@@ -152,7 +152,8 @@ impl ModelServer {
     /// promoted next. Binlog times have whole seconds, and no real machine is back from a crash within one.
     pub fn shows_reused_gtids(&self) -> bool {
         let newest_lost = self.lost.iter().map(|lost| lost.time).max();
-        let took_its_gtid = |lost: &Logged| self.database.binlog.get(lost.gtid.sequence as usize - 1);
+        let took_its_gtid =
+            |lost: &LoggedTransaction| self.database.binlog.get(lost.gtid.sequence as usize - 1);
         let mut reused = self.lost.iter().filter_map(took_its_gtid).peekable();
         let is_first_promotion = self.retired.is_none() && self.gap_ends.is_empty() && self.purged == 0;
         is_first_promotion && reused.peek().is_some() && reused.all(|new| Some(new.written()) > newest_lost)
@@ -168,7 +169,7 @@ impl ModelServer {
 
 impl Instance {
     /// Its binlog has so many files behind it: a replica's positions are above its own, or below.
-    pub fn new(place: InstancePlace, clock: MachineClock, files: u32) -> Instance {
+    pub fn new(place: ModelInstanceId, clock: MachineClock, files: u32) -> Instance {
         let mut server = ModelServer::default();
         server.database.server_id = place.id().0;
         (0..files).for_each(|_| server.database.rotate());

@@ -17,10 +17,9 @@
 //! | `ports` | Implements the actors' source and target ports on a model instance. |
 //! | `instance`, [`database`], [`row`] | Model an instance, and a server's rows, locks and binlog. |
 //! | `schema` | Chooses the foreign keys of a run. |
-//! | `net`, `time`, `chance` | Model the network, the clocks and all randomness. |
+//! | `net`, `time`, `randomness` | Model the network, the clocks and all randomness. |
 //! | [`seeds`] | Runs many seeds, each in its own process. |
 
-mod chance;
 pub mod coverage;
 pub mod database;
 mod instance;
@@ -29,6 +28,7 @@ mod net;
 mod node;
 pub mod oracle;
 mod ports;
+mod randomness;
 pub mod row;
 mod schema;
 pub mod seeds;

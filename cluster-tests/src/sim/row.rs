@@ -2,11 +2,11 @@
 
 use std::ops::Range;
 
-use weft_core::binlog::value::Value;
-use weft_core::catalog::Column;
-use weft_core::key::{KeyHasher, PRIMARY};
-use weft_core::key_hash::KeyHash;
-use weft_core::tables::TableName;
+use weft_core::capture::binlog::value::Value;
+use weft_core::capture::key::{KeyHasher, PRIMARY};
+use weft_core::common::catalog::Column;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::tables::TableName;
 
 /// Index of a table: 0 has a primary key only, 1 has a secondary unique key too, and the others are [`LINKED`].
 pub type TableId = u16;
@@ -24,7 +24,7 @@ pub const WITH_UNIQUE: TableId = 1;
 pub const UNIQUE_BIT: u8 = 1 << 2;
 
 /// Values from this one up may be written more than once in a run.
-pub const AGAIN: u64 = 1 << 60;
+pub const REPEATABLE_VALUES_FROM: u64 = 1 << 60;
 
 /// A row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,7 +32,7 @@ pub struct Row {
     pub id: u16,
     /// Value of the unique key, or the id of the parent; 0: NULL.
     pub unique: u16,
-    /// A value below [`AGAIN`] is unique in a run, so that a change can be recognized wherever it appears.
+    /// A value below [`REPEATABLE_VALUES_FROM`] is unique in a run, so that a change can be recognized wherever it appears.
     pub value: u64,
 }
 
@@ -56,7 +56,7 @@ impl Row {
 }
 
 /// A place of a row: table and primary key.
-pub type RowPlace = (TableId, u16);
+pub type ModelRowId = (TableId, u16);
 
 /// The key of a row, as capture hashes it.
 pub fn key(table: TableId, id: u16) -> KeyHash {

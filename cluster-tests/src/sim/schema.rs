@@ -2,7 +2,7 @@
 
 use rand::Rng;
 use rand::rngs::StdRng;
-use weft_core::cascade::{CascadeKey, ReferentialAction};
+use weft_core::transport::cascade::{CascadeKey, ReferentialAction};
 
 use super::row::{self, LINKED, TableId};
 

@@ -8,8 +8,8 @@ use std::time::Duration;
 use clap::ValueEnum;
 use rand::Rng;
 use rand::rngs::StdRng;
-use weft_core::delivery::Consistency;
-use weft_core::filter::referee::Rule;
+use weft_core::transport::delivery::Consistency;
+use weft_core::transport::filter::resolver::Rule;
 
 use self::ddl_and_rules::{BASE_SCENES, DdlSetup};
 use super::mutation::Mutation;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use weft_actors::ports::Clock;
-use weft_core::time::Micros;
+use weft_core::common::time::Micros;
 
 /// All clocks begin about here.
 pub const BEGINNING: Micros = Micros::from_secs(1_700_000_000);

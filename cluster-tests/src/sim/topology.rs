@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use weft_core::buffer::row_filter::RowFilter;
-use weft_core::channel::rings::rings;
-use weft_core::channel::routes::Routes;
-use weft_core::instance::InstanceId;
-use weft_core::tables::TableFilter;
+use weft_core::capture::buffer::row_filter::RowFilter;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::tables::TableFilter;
+use weft_core::transport::channel::rings::rings;
+use weft_core::transport::channel::routes::Routes;
 
 /// Names of the sites, by their numbers.
 pub(super) const SITES: [&str; 4] = ["a", "b", "c", "d"];
@@ -68,24 +68,24 @@ impl Shape {
 
 /// Identifies an instance by its site and group. The instances of one group replicate to each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct InstancePlace {
+pub(super) struct ModelInstanceId {
     pub site: usize,
     pub group: usize,
 }
 
-impl InstancePlace {
+impl ModelInstanceId {
     pub fn id(self) -> InstanceId {
         InstanceId((self.group * SITES.len() + self.site + 1) as u32)
     }
 
-    /// The inverse of [`InstancePlace::id`].
-    pub fn of(id: usize) -> InstancePlace {
-        InstancePlace { site: (id - 1) % SITES.len(), group: (id - 1) / SITES.len() }
+    /// The inverse of [`ModelInstanceId::id`].
+    pub fn of(id: usize) -> ModelInstanceId {
+        ModelInstanceId { site: (id - 1) % SITES.len(), group: (id - 1) / SITES.len() }
     }
 
     /// The one of the same group at another site.
-    pub fn at(self, site: usize) -> InstancePlace {
-        InstancePlace { site, ..self }
+    pub fn at(self, site: usize) -> ModelInstanceId {
+        ModelInstanceId { site, ..self }
     }
 
     /// Full name.
@@ -170,7 +170,7 @@ impl Topology {
     }
 
     /// What goes from one site to another: not what reaches it from its origin by another way.
-    pub fn filter(&self, source: usize, target: InstancePlace) -> RowFilter {
+    pub fn filter(&self, source: usize, target: ModelInstanceId) -> RowFilter {
         let elsewhere = self.routes.elsewhere(source, target.site);
         let direct = elsewhere.map(|origin| (target.at(origin).id(), tables())).collect();
         RowFilter { tables: tables(), target: target.id(), direct }

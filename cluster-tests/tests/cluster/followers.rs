@@ -22,18 +22,18 @@ use weft_actors::binlog::args::ReplicatorArgs;
 use weft_actors::binlog::follow::actor::Follower;
 use weft_actors::binlog::follow::args::FollowerArgs;
 use weft_actors::binlog::ledger::SharedLedger;
-use weft_actors::board::Board;
 use weft_actors::link::server::LinkServer;
-use weft_actors::link::{MasterHandle, SourceHandle, Sources};
+use weft_actors::link::{FollowHandle, SourceHandle, Sources};
 use weft_actors::ports::Source;
+use weft_actors::shared_cell::SharedCell;
 use weft_actors::trace::source::SourceTrace;
 use weft_actors::upgrade::UpgradeGate;
-use weft_core::instance::InstanceId;
-use weft_core::ledger::Ledger;
-use weft_core::link::handshake::Own;
-use weft_core::scn::Scn;
-use weft_core::tables::TableFilter;
-use weft_core::time::Micros;
+use weft_core::capture::ledger::Ledger;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableFilter;
+use weft_core::common::time::Micros;
+use weft_core::transport::link::handshake::LocalIdentity;
 use weft_mysql::source::ServerSource;
 use weft_storage::buffer::{BufferOptions, MmapBuffer};
 use weft_storage::data::DataDir;
@@ -53,14 +53,14 @@ struct Node {
     running: Option<ActorCell>,
 }
 
-struct OfNode(Arc<MasterHandle>);
+struct OfNode(Arc<FollowHandle>);
 
 impl Sources for OfNode {
     fn source(&self, _full_name: &str) -> Option<Arc<SourceHandle>> {
         None
     }
 
-    fn master(&self, _full_name: &str) -> Option<Arc<MasterHandle>> {
+    fn master(&self, _full_name: &str) -> Option<Arc<FollowHandle>> {
         Some(self.0.clone())
     }
 }
@@ -93,16 +93,16 @@ impl Node {
             // So small that many transactions have parts.
             spill_bytes: 400,
             newest: watch::channel(Scn::ZERO).0,
-            reached: Board::default(),
-            starts: Board::default(),
+            reached: SharedCell::default(),
+            starts: SharedCell::default(),
             readers: watch::Sender::default(),
-            board: Board::default(),
+            status_cell: SharedCell::default(),
             trace: SourceTrace::default(),
         });
         let watermarks = WatermarkFile::open(&data).expect("it is empty");
-        let master = MasterHandle { args: args.clone(), watermarks: watermarks.clone(), inbound: Vec::new() };
+        let master = FollowHandle { args: args.clone(), watermarks: watermarks.clone(), inbound: Vec::new() };
         let server = LinkServer {
-            own: Own::new("shop", name),
+            own: LocalIdentity::new("shop", name),
             sources: Arc::new(OfNode(Arc::new(master))),
             clock: Arc::new(WallClock),
             status: Arc::new(String::new),
@@ -145,7 +145,11 @@ impl Node {
     async fn reaches(&self, scn: Scn) {
         wait_until(PATIENCE, &format!("{} is at {scn}", self.name), async || {
             let newest = self.args.buffer.newest();
-            if newest >= Some(scn) { Ok(()) } else { Err(format!("{newest:?} {:?}", self.args.board.get())) }
+            if newest >= Some(scn) {
+                Ok(())
+            } else {
+                Err(format!("{newest:?} {:?}", self.args.status_cell.get()))
+            }
         })
         .await;
     }

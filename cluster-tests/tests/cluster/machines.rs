@@ -1,6 +1,6 @@
 //! Tests nodes whose disks fill up, or whose clocks jump by hours.
 
-use cluster_tests::nodes::{Filled, PATIENCE, has_small_disks};
+use cluster_tests::nodes::{DiskFiller, PATIENCE, has_small_disks};
 use cluster_tests::wait::wait_until;
 
 use crate::support::{Cluster, NODES, report, rounds};
@@ -44,7 +44,7 @@ async fn a_full_disk_costs_the_node_its_work_and_the_site_nothing() {
 
 impl Cluster {
     /// Fills the disk of a node of the first site, and has it want room.
-    async fn fill_disk(&self, victim: usize) -> Filled {
+    async fn fill_disk(&self, victim: usize) -> DiskFiller {
         let filled = self.deployment.fill_disk(victim);
         let rows: Vec<String> = (1..=3).map(|id| format!("({id}, REPEAT('x', 900000))")).collect();
         self.servers[0].execute(&format!("REPLACE INTO shop.large VALUES {}", rows.join(", "))).await;

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use cluster_tests::nodes::{PATIENCE, wait_equal};
 use cluster_tests::on_both_flavours;
+use cluster_tests::profile::is_quick_profile;
 use cluster_tests::servers::Flavour;
-use cluster_tests::thrift::is_thrifty;
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Opts};
@@ -89,7 +89,7 @@ async fn run(flavour: Flavour, sites: usize) {
         tokio::spawn(client(cluster.servers[number % sites].opts(), number, began, ends.clone()))
     };
     let running: Vec<_> = (0..clients).map(start).collect();
-    let time = Duration::from_secs(if is_thrifty() { 0 } else { 120 });
+    let time = Duration::from_secs(if is_quick_profile() { 0 } else { 120 });
     // The site that merges first.
     for site in (0..sites).cycle() {
         strike(&mut cluster, &places, site).await;

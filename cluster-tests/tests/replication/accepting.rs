@@ -1,6 +1,6 @@
 //! Tests that a channel for which `weft check` reports errors is refused until they are fixed or accepted.
 
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::copy::{edit, weft};
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};

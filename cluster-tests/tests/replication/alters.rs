@@ -5,7 +5,7 @@ use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server};
 use cluster_tests::wait::wait_until;
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_metric, wait_rows};
 

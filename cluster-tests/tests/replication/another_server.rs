@@ -6,7 +6,7 @@ use cluster_tests::oracle;
 use cluster_tests::servers::{Server, ServerOptions};
 use cluster_tests::wait::wait_until;
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::pair::{BJ, ONE_WAY, Pair, SH, wait_rows};
 

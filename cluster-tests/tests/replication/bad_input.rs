@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use cluster_tests::nodes::{PATIENCE, program, run_program, tail, wait_equal};
 use cluster_tests::wait::wait_until;
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH};
 

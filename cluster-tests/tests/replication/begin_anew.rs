@@ -8,10 +8,10 @@ use std::time::Instant;
 use cluster_tests::nodes::{AnyGap, run_program, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
-use cluster_tests::workload::{Fate, SHARED, TABLES_SQL, WorkloadWriter};
+use cluster_tests::workload::{CommitOutcome, SHARED, TABLES_SQL, WorkloadWriter};
 use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::copy::{approve, ended, make_users, weft};
 use super::mesh::assert_alike;
@@ -58,7 +58,7 @@ async fn sites_begin_anew_after_a_binlog_was_purged_before_it_was_read(flavour: 
     let mut journals = finish(writers).await;
     // Nobody knows when they were made, so that they lose to those of bj, older ones too: see the next test.
     for write in journals[0].writes.iter_mut().filter(|write| write.key < SHARED && write.began < gap_end) {
-        write.fate = Fate::Unknown;
+        write.fate = CommitOutcome::Unknown;
     }
     assert_alike(deployment, &[sh, bj], &journals).await;
     assert_eq!(bj.text("SELECT v FROM shop.users ORDER BY id").await, ["sh", "bj"]);

@@ -3,7 +3,7 @@
 use cluster_tests::nodes::wait_equal;
 use cluster_tests::servers::{Flavour, Server};
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 

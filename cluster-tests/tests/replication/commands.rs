@@ -7,7 +7,7 @@ use cluster_tests::nodes::{run_program, wait_equal};
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use weft_actors::status::{ChannelState, ChannelStatus};
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::support::{BOTH_WAYS, Pair};
 

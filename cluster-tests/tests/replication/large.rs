@@ -5,12 +5,12 @@ use std::time::Instant;
 use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::process::MemoryWatch;
+use cluster_tests::profile::is_quick_profile;
 use cluster_tests::servers::{Flavour, Server};
-use cluster_tests::thrift::is_thrifty;
 use cluster_tests::wait::{wait_until, watch_for};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, insert_many, wait_rows};
 
@@ -193,7 +193,7 @@ async fn a_large_transaction_arrives_while_the_target_commits_large_ones_of_its_
 
 /// The target took longer than a statement might, and the transaction was begun again for ever.
 async fn one_transaction_with_a_row_in_each_of_thousands_of_tables_arrives(flavour: Flavour) {
-    let tables = if is_thrifty() { 500 } else { 5_000 };
+    let tables = if is_quick_profile() { 500 } else { 5_000 };
     let each = |sql: &str, between: &str| {
         Vec::from_iter((0..tables).map(|n| sql.replace('#', &n.to_string()))).join(between)
     };

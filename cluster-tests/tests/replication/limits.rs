@@ -6,7 +6,7 @@ use cluster_tests::nodes::run_program;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::copy::weft;
 use crate::pair::{BJ, ONE_WAY, Pair, SH, wait_rows};

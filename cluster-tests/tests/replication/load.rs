@@ -5,8 +5,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use cluster_tests::nodes::{Deployment, run_program, wait_equal};
+use cluster_tests::profile::is_quick_profile;
 use cluster_tests::servers::{Server, ServerOptions};
-use cluster_tests::thrift::is_thrifty;
 
 /// sysbench gives every row its id, although the column is AUTO_INCREMENT.
 const CHANNEL: &str = "[channels.bench]\nbetween = [\"sh.main\", \"bj.main\"]\ntables = [\"sbtest.*\"]\n\
@@ -18,7 +18,7 @@ const ROWS: u32 = 1_000;
 fn seconds() -> u64 {
     match std::env::var("WEFT_LOAD_SECONDS") {
         Ok(text) => text.parse().expect("WEFT_LOAD_SECONDS is a number"),
-        Err(_) if is_thrifty() => 6,
+        Err(_) if is_quick_profile() => 6,
         Err(_) => 15,
     }
 }

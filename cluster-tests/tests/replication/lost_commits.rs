@@ -9,7 +9,7 @@ use cluster_tests::oracle;
 use cluster_tests::servers::Server;
 use cluster_tests::wait::wait_until;
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::copy::{approve, ended, weft};
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};

@@ -7,7 +7,7 @@ use cluster_tests::servers::{Flavour, GaleraCluster, Server, ServerOptions};
 use cluster_tests::workload::{TABLES, TABLES_SQL, WorkloadWriter};
 use cluster_tests::{on_both_flavours, oracle};
 use serde_json::Value;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::copy::{edit, ended, weft};
 use crate::pair::{BJ, BOTH_WAYS, Pair, SH, wait_metric, wait_rows};

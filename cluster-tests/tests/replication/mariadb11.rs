@@ -8,7 +8,7 @@ use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
 use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 

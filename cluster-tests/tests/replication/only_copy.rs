@@ -8,7 +8,7 @@ use std::time::Duration;
 use cluster_tests::nodes::{Deployment, PATIENCE, run_program};
 use cluster_tests::wait::wait_until;
 use weft_actors::status::SourceRole;
-use weft_core::scn::Scn;
+use weft_core::common::scn::Scn;
 
 use crate::pair::{ONE_WAY, Pair, wait_rows};
 use crate::refill::purge;

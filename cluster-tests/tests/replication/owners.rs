@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use cluster_tests::nodes::{ExpectedCode, PATIENCE, tail};
 use cluster_tests::wait::wait_until;
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::support::{BOTH_WAYS, Pair, finish};
 

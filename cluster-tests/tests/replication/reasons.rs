@@ -4,7 +4,7 @@
 use cluster_tests::nodes::{PATIENCE, has_small_disks, run_program};
 use cluster_tests::wait::wait_until;
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::pair::{BJ, ONE_WAY, Pair, SH, wait_rows};
 

@@ -7,8 +7,8 @@ use cluster_tests::wait::wait_until;
 use cluster_tests::workload::{TABLES_SQL, WorkloadWriter};
 use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
-use weft_core::mark::Mark;
-use weft_core::time::Micros;
+use weft_core::capture::mark::Mark;
+use weft_core::common::time::Micros;
 
 use crate::mesh::{SITES, assert_alike, mesh};
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_metric, wait_rows};

@@ -6,7 +6,7 @@ use cluster_tests::servers::Flavour;
 use weft::admin::insights::{ChannelTables, InstanceTables};
 use weft::admin::instances::SchemaView;
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 

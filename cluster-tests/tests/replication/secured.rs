@@ -10,7 +10,7 @@ use rcgen::{
     date_time_ymd,
 };
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, Pair, SH, insert_many};
 

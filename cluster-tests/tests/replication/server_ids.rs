@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cluster_tests::nodes::{ExpectedCode, wait_equal};
 use weft_actors::status::{ChannelState, ChannelStatus};
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 

@@ -4,7 +4,7 @@
 use cluster_tests::nodes::{ExpectedCode, PATIENCE};
 use cluster_tests::wait::wait_until;
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::pair::{BJ, ONE_WAY, Pair, SH, wait_metric, wait_rows};
 
@@ -17,8 +17,8 @@ async fn wait_stopped(pair: &Pair, instance: &str, code: StopCode, advice: &str)
     wait_until(PATIENCE, advice, async || {
         let now = pair.deployment.direction(BJ, "orders", "sh.main").await?;
         let says = code.is_met(now.code, now.reason.as_deref().unwrap_or_default(), &[advice]);
-        let stands = now.state == ChannelState::Stopped && now.waits_for.as_deref() == Some(instance);
-        if says && stands { Ok(()) } else { Err(format!("{now:?}")) }
+        let is_stalled = now.state == ChannelState::Stopped && now.waits_for.as_deref() == Some(instance);
+        if says && is_stalled { Ok(()) } else { Err(format!("{now:?}")) }
     })
     .await;
 }

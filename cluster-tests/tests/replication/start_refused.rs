@@ -4,7 +4,7 @@ use cluster_tests::disguise::SLOW_TO_CHECK;
 use cluster_tests::nodes::wait_equal;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server};
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::pair::{BJ, ONE_WAY, Pair, SH, wait_rows};
 use super::start_over_dump::{begin_at, check, dump, load, place};

@@ -14,7 +14,7 @@ use cluster_tests::wait::wait_until;
 use cluster_tests::workload::{TABLES, TABLES_SQL, WorkloadWriter, WriterJournal};
 use mysql_async::{Opts, OptsBuilder};
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, SH, wait_metric, wait_rows};
 use crate::refill::{purge, wait_captured};

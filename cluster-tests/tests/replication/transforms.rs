@@ -7,7 +7,7 @@ use cluster_tests::wait::wait_until;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::pair::{BJ, Pair, SH, wait_rows};
 

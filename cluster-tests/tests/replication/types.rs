@@ -3,8 +3,8 @@
 
 use cluster_tests::nodes::{PATIENCE, run_program, tail};
 use cluster_tests::on_both_flavours;
+use cluster_tests::profile::is_quick_profile;
 use cluster_tests::servers::{Flavour, Server, has_mysql};
-use cluster_tests::thrift::is_thrifty;
 use cluster_tests::types::{
     KeyUse, TypeColumn, columns, is_generated_key, leaves_generated_out, unknown_types,
 };
@@ -210,7 +210,7 @@ async fn all_go_there_and_back(flavours: [Flavour; 2], mut tables: Vec<Table>) {
     assert!(differing.is_empty() && identical, "{differing:#?}{err}");
     let conflicts = pair.sh.text("SELECT table_name, verdict FROM weft.conflict").await;
     assert!(conflicts.is_empty(), "{conflicts:?}");
-    if is_thrifty() {
+    if is_quick_profile() {
         // One table of each type: as a key where it may be one.
         tables
             .retain(|table| table.way == Way::Replay && table.in_key == (table.column.key == KeyUse::Whole));

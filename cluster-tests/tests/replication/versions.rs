@@ -4,7 +4,7 @@
 use cluster_tests::disguise::{Disguise, MARIADB_12, MARIADB_12_WITH_ENGINE, MYSQL_26};
 use cluster_tests::nodes::{run_program, wait_equal};
 use cluster_tests::servers::{Flavour, has_mysql};
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::pair::{BOTH_WAYS, Pair, wait_rows};
 

@@ -6,7 +6,7 @@ use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server};
 use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, insert_many, wait_rows};
 use crate::refill::purge;

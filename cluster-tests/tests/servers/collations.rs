@@ -11,7 +11,7 @@ use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use weft_core::key::collation::{id_of, supported_names, weigh};
+use weft_core::capture::key::collation::{collation_key, id_of, supported_names};
 use weft_mysql::dialect::Dialect;
 
 /// A server without a binlog, which nobody reads here.
@@ -103,7 +103,7 @@ async fn hold_against_server(conn: &mut Conn, collation: &str, query: &str) {
     let mut first_of = std::collections::HashMap::new();
     assert!(groups.len() >= 128, "{collation}: {} values", groups.len());
     for ((seq, first), (_, value)) in groups.iter().zip(&values) {
-        let weights = weigh(id, value).expect("a supported collation");
+        let weights = collation_key(id, value).expect("a supported collation");
         let ours = *first_of.entry(weights).or_insert(*seq);
         assert_eq!(ours, *first, "{collation}: {seq:#06x} is equal to {first:#06x} on the server");
     }
@@ -175,7 +175,7 @@ fn hold_characters_against(collation: &str, weights: impl ExactSizeIterator<Item
     let id = id_of(collation).expect("a supported collation");
     for (code, theirs) in weights {
         let text: String = char::from_u32(code).into_iter().chain(['x']).collect();
-        let ours = weigh(id, text.as_bytes()).expect("a supported collation");
+        let ours = collation_key(id, text.as_bytes()).expect("a supported collation");
         assert!(ours == theirs, "{collation}: U+{code:04X} weighs {theirs:02x?} and not {ours:02x?}");
     }
 }
@@ -234,7 +234,7 @@ async fn texts_whose_characters_join_have_the_weights_that_mariadb11_says() {
     assert_eq!(weights.len(), texts.len());
     for (text, (first, second, third)) in texts.iter().zip(weights) {
         let theirs = joined([first, second, third]);
-        let ours = weigh(id, text.as_bytes()).expect("a supported collation");
+        let ours = collation_key(id, text.as_bytes()).expect("a supported collation");
         assert!(ours == theirs, "{} weighs {theirs:02x?} and not {ours:02x?}", text.escape_unicode());
     }
 }
@@ -299,7 +299,7 @@ async fn hold_strings_against(server: Server) {
         assert_eq!((kept.len(), both.len()), (pairs, pairs));
         let mut verdicts = BTreeSet::new();
         for ((pair, count), (a, b)) in kept.iter().zip(&both) {
-            let ours = weigh(id, a) == weigh(id, b);
+            let ours = collation_key(id, a) == collation_key(id, b);
             verdicts.insert(ours);
             assert_eq!(ours, *count == 1, "{collation}, pair {pair}: {a:02x?} and {b:02x?}");
         }

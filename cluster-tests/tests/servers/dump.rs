@@ -8,8 +8,8 @@ use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
 use cluster_tests::{on_both_flavours, on_mariadb11};
 use weft_actors::ports::{SourceError, SourceReader, SourceWriter, StreamFrom};
-use weft_core::stop::{Reason, StopCode};
-use weft_core::time::Micros;
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::common::time::Micros;
 
 const DEADLINE: Duration = Duration::from_secs(30);
 

@@ -11,18 +11,20 @@ use std::time::Duration;
 
 use cluster_tests::oracle::{self, RowEventText};
 use cluster_tests::servers::{Server, ServerOptions};
-use cluster_tests::sim::database::{BinlogEvent, Database, Denied, Logged, MarkId, SessionId};
+use cluster_tests::sim::database::{
+    BinlogEvent, Database, LoggedTransaction, MarkId, SessionId, StatementFailure,
+};
 use cluster_tests::sim::row::{Row, WITH_UNIQUE};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::task::JoinHandle;
-use weft_core::instance::InstanceId;
-use weft_core::mark::{Epoch, Mark};
-use weft_core::scn::Scn;
-use weft_core::sink::step::Isolation;
-use weft_core::time::Micros;
+use weft_core::apply::applier::step::Isolation;
+use weft_core::capture::mark::{Epoch, Mark};
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::common::time::Micros;
 
 const SCRIPTS: u64 = 60;
 /// The server renews `innodb_trx` only when nobody has looked for a tenth of a second.
@@ -103,10 +105,10 @@ impl Op {
         };
         match result {
             Ok(rows) => (Said::Rows(rows), None),
-            Err(Denied::Missing) => (Said::Rows(0), None),
-            Err(Denied::Duplicate) => (Said::Duplicate, None),
-            Err(Denied::Waits(holder)) => (Said::Waits, Some(holder)),
-            Err(Denied::Gone) => panic!("nobody kills a session here"),
+            Err(StatementFailure::Missing) => (Said::Rows(0), None),
+            Err(StatementFailure::Duplicate) => (Said::Duplicate, None),
+            Err(StatementFailure::Waits(holder)) => (Said::Waits, Some(holder)),
+            Err(StatementFailure::Gone) => panic!("nobody kills a session here"),
         }
     }
 }
@@ -117,8 +119,8 @@ fn set(
     id: u16,
     unique: Option<u16>,
     value: Option<u64>,
-) -> Result<u64, Denied> {
-    let row = model.lock_by_id(session, WITH_UNIQUE, id)?.ok_or(Denied::Missing)?;
+) -> Result<u64, StatementFailure> {
+    let row = model.lock_by_id(session, WITH_UNIQUE, id)?.ok_or(StatementFailure::Missing)?;
     let after = Row { unique: unique.unwrap_or(row.unique), value: value.unwrap_or(row.value), ..row };
     model.update(session, WITH_UNIQUE, id, after).map(|()| 1)
 }
@@ -412,7 +414,7 @@ impl Both {
                 done.and_then(|()| model.begin(session, Isolation::ReadCommitted, Micros::ZERO))
             }
         };
-        assert!(matches!(result, Ok(()) | Err(Denied::Missing)), "nothing waits here");
+        assert!(matches!(result, Ok(()) | Err(StatementFailure::Missing)), "nothing waits here");
     }
 }
 
@@ -459,7 +461,7 @@ async fn the_models_binlog_holds_marks_and_silent_statements_as_a_servers_does()
         .filter(|one| !one.is_empty())
         .skip(1)
         .collect();
-    let of_model = |logged: &Logged| -> Vec<String> {
+    let of_model = |logged: &LoggedTransaction| -> Vec<String> {
         logged.events.iter().map(|event| change_of(event).unwrap_or_else(|| "mark".to_owned())).collect()
     };
     let model: Vec<Vec<String>> = model.binlog.iter().map(of_model).collect();

@@ -7,12 +7,12 @@ use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use weft_actors::ports::{
     ChannelStart, EpochStart, SourceError, SourceMetadata, SourceReader, SourceWriter, StreamFrom,
 };
-use weft_core::catalog::ForeignKey;
-use weft_core::scn::{LogPosition, Scn};
-use weft_core::stamp::ClockQuestion;
-use weft_core::stop::{Reason, StopCode};
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
+use weft_core::capture::stamp::ClockRequest;
+use weft_core::common::catalog::ForeignKey;
+use weft_core::common::scn::{LogPosition, Scn};
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
 use weft_mysql::connect::{ConnectError, Endpoint, SessionRole, connect};
 use weft_mysql::source::ServerSource;
 
@@ -261,7 +261,7 @@ async fn each_node_gets_the_first_answer_about_the_clock(flavour: Flavour) {
     let server = Server::start(ServerOptions::of(flavour, 1)).await;
     source(&server).begin(None).await.expect("root may create");
     let ask = async |day: u64| {
-        let question = ClockQuestion { heartbeat: Micros::from_secs(day * 86_400), commits_from: Micros(7) };
+        let question = ClockRequest { heartbeat: Micros::from_secs(day * 86_400), commits_from: Micros(7) };
         source(&server).clock(question).await.expect("the server answers")
     };
     let first = ask(100).await;

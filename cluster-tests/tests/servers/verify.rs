@@ -10,13 +10,14 @@ use weft::verify::session::SideServer;
 use weft::verify::survey::{Survey, TableCopy};
 use weft::verify::{PairToCompare, Verdict, compare};
 use weft_actors::repair::rows::RowDelta;
-use weft_core::filter::transform::Transforms;
-use weft_core::tables::{TableFilter, TableName};
-use weft_core::verify::settle::Patience;
-use weft_core::verify::{RowKey, SurveyCursor};
+use weft_core::apply::verify::recheck::RecheckLimits;
+use weft_core::apply::verify::{ComparisonCursor, RowKey};
+use weft_core::common::tables::{TableFilter, TableName};
+use weft_core::transport::filter::transform::Transforms;
 use weft_mysql::connect::Endpoint;
 
-const PATIENCE: Patience = Patience { quiet_us: 1_500_000, busy_us: 3_000_000, give_up_us: 20_000_000 };
+const PATIENCE: RecheckLimits =
+    RecheckLimits { quiet_us: 1_500_000, busy_us: 3_000_000, give_up_us: 20_000_000 };
 
 const TABLES: &str = "CREATE DATABASE s; USE s; \
     CREATE TABLE n (id INT PRIMARY KEY, v VARCHAR(40), f FLOAT, b VARBINARY(9)); \
@@ -221,7 +222,7 @@ async fn a_value_that_each_type_stores_in_its_own_form_is_identical_and_another_
         }
         expected.push(format!("s.t{number:02}: key (id = 1) differs in v"));
     }
-    let patience = Patience { quiet_us: 0, busy_us: 0, ..PATIENCE };
+    let patience = RecheckLimits { quiet_us: 0, busy_us: 0, ..PATIENCE };
     let differences = async |left: &Server, right: &Server| {
         let mut lines = Vec::new();
         compare(vec![pair(left, right)], patience, &mut |line| lines.push(line)).await;
@@ -239,7 +240,7 @@ async fn a_value_that_each_type_stores_in_its_own_form_is_identical_and_another_
         let copy =
             |instance: &str| TableCopy { instance: instance.into(), table: table.clone(), transform: None };
         let mut survey = Survey::open(&[copy("sh.main"), copy("bj.main")], place).await.expect("both answer");
-        let suspects = survey.suspects(&mut SurveyCursor::default()).await.expect("both answer");
+        let suspects = survey.suspects(&mut ComparisonCursor::default()).await.expect("both answer");
         let keys = ["1", "2"].map(|id| RowKey(vec![id.to_owned()]));
         assert_eq!(suspects.as_deref(), Some(&keys[..1]), "{table}");
         let rows = survey.rows(&keys).await.expect("both answer");

@@ -1,42 +1,27 @@
-//! The capture engine, which turns binlog events into frames: transactions with an SCN, and with a version
-//! for each row.
+//! Turns a server's binlog into frames: whole transactions in which each row has a key and a version.
 //!
-//! The engine does no I/O. Its caller pushes one event, and then carries out each [`CaptureEffect`] until
-//! none is left. Some effects are requests, and the caller must supply the reply before it asks for the next
-//! effect. The same engine is used for live capture and for reading old binlog again, so both produce the
-//! same frames.
+//! Each module imports only those above it in this table.
 //!
-//! | file | contents |
+//! | Module | Contents |
 //! |---|---|
-//! | `effect` | the requests to the caller, and the shared state that the engine reads |
-//! | `error` | the errors that stop capture |
-//! | `engine` | the state machine |
-//! | `schema` | the binlog format and table versions with which rows are decoded |
-//! | `commit` | the steps that turn a committed transaction into frames |
-//! | `inexact` | the note for feeds that the binlog may not show exactly what a transaction did |
-//! | `stamper`, `large` | assigning versions, in one pass or, for a large transaction, in two |
-//! | `prepared`, `search` | prepared XA transactions, including those from before the dump began |
-//! | `listed` | GTIDs from before the dump began that left no frame |
-//! | `unlogged` | detecting binlog filters that hide replicated tables |
+//! | [`binlog`] | Reads and writes binlog events, and assembles them into transactions. |
+//! | [`quoting`] | Quotes names and statements in advice that people paste into a shell or an SQL client. |
+//! | [`ddl`] | What a statement does to a table, and whether another site may run it. |
+//! | [`schema_history`] | The definition that a table had at an SCN. |
+//! | [`key`] | Computes which row a change belongs to, as the server compares keys. |
+//! | [`mark`] | The record in which an applier names the origin and versions of the rows that it writes. |
+//! | [`ledger`] | The latest version of each recently changed row. |
+//! | [`stamp`] | Gives each captured row its version. |
+//! | [`pipeline`] | The engine that runs the steps above: events go in, and frames come out. |
+//! | [`buffer`] | How frames are encoded and stored in the event buffer. |
 
-mod commit;
-mod effect;
-mod engine;
-mod error;
-pub mod inexact;
-mod large;
-mod listed;
-mod prepared;
-mod schema;
-mod search;
-mod stamper;
-#[cfg(test)]
-mod tests;
-mod unlogged;
-
-pub use effect::{CaptureEffect, CaptureMemory, SpillId};
-pub use engine::{CaptureConfig, CaptureEngine, DumpStart};
-pub use error::EngineError;
-pub use listed::ListedGtids;
-pub use stamper::Reading;
-pub use unlogged::refuse_unlogged;
+pub mod binlog;
+pub mod buffer;
+pub mod ddl;
+pub mod key;
+pub mod ledger;
+pub mod mark;
+pub mod pipeline;
+pub mod quoting;
+pub mod schema_history;
+pub mod stamp;

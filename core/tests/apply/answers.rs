@@ -3,18 +3,18 @@
 
 use std::sync::Arc;
 
-use weft_core::delivery::Delivery;
-use weft_core::filter::verdict::Verdict::{IncomingWon, LocalWon};
-use weft_core::instance::InstanceId;
-use weft_core::key_hash::{answered, overwritten, upon_answer};
-use weft_core::ledger::answers::stands_for;
-use weft_core::mark::Mark;
-use weft_core::scn::Scn;
-use weft_core::sink::compensation::{Compensations, StepWrites};
-use weft_core::sink::step::{Overwritten, RowWrite, WriteOp};
-use weft_core::time::Micros;
-use weft_core::transaction::{Body, SilentKey, Span};
-use weft_core::version::Version;
+use weft_core::apply::applier::compensation::{Compensations, StepWrites};
+use weft_core::apply::applier::step::{Overwritten, RowWrite, WriteOp};
+use weft_core::capture::ledger::compensations::stands_for;
+use weft_core::capture::mark::Mark;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::key_hash::{compensated, overwritten, upon_compensation};
+use weft_core::common::scn::Scn;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{Body, SilentKey, Span};
+use weft_core::common::version::Version;
+use weft_core::transport::delivery::Delivery;
+use weft_core::transport::filter::verdict::Verdict::{IncomingWon, LocalWon};
 
 use crate::paths::{deciding, local, lww, relaying, update};
 use crate::script::Script;
@@ -25,7 +25,7 @@ fn third(time: u64) -> Version {
 }
 
 /// The source's compensating write for a change of time 5, as a target receives it.
-fn answer(change: Version) -> Arc<Delivery> {
+fn compensation(change: Version) -> Arc<Delivery> {
     let mut delivery = Delivery::clone(&update(10, 1, 6, Some(change)));
     let Body::Rows(rows) = &mut delivery.transaction.header.body else { panic!("it has rows") };
     rows.silent.push(rows.rows[0].as_silent());
@@ -39,16 +39,16 @@ fn passed_on(change: Version, known: Version) -> Arc<Delivery> {
     let mut delivery = Delivery::clone(&update(10, 1, 6, Some(change)));
     let Body::Rows(rows) = &mut delivery.transaction.header.body else { panic!("it has rows") };
     rows.rows[0].version = third(5);
-    rows.silent.push(SilentKey { key: answered(key(1), third(5).origin), version: known });
+    rows.silent.push(SilentKey { key: compensated(key(1), third(5).origin), version: known });
     *rows = rows.keeping(|_| true);
     Arc::new(delivery)
 }
 
 /// The source's write of time 8, based on a compensating write that represents `written`.
-fn upon_an_answer(answer: Version, written: Version) -> Arc<Delivery> {
-    let mut delivery = Delivery::clone(&update(10, 1, 8, Some(answer)));
+fn upon_a_compensation(compensation: Version, written: Version) -> Arc<Delivery> {
+    let mut delivery = Delivery::clone(&update(10, 1, 8, Some(compensation)));
     let Body::Rows(rows) = &mut delivery.transaction.header.body else { panic!("it has rows") };
-    rows.silent.push(SilentKey { key: upon_answer(key(1)), version: written });
+    rows.silent.push(SilentKey { key: upon_compensation(key(1)), version: written });
     *rows = rows.keeping(|_| true);
     Arc::new(delivery)
 }
@@ -65,14 +65,14 @@ fn passed_on_at(time: u64, base: Version) -> Arc<Delivery> {
 #[test]
 fn an_answer_is_in_conflict_only_where_the_change_that_it_answers_is() {
     let write = |time, base| update(10, 1, time, Some(base));
-    for (case, comes, here, answers, verdict) in [
-        ("too late", answer(local(5)), local(9), None, None),
+    for (case, comes, here, compensations, verdict) in [
+        ("too late", compensation(local(5)), local(9), None, None),
         ("passed on too late", passed_on(local(5), local(5)), local(9), None, None),
         ("a write that is passed on", passed_on(local(5), local(2)), local(9), None, Some(LocalWon)),
         ("a write with its version", write(6, local(5)), local(9), None, Some(LocalWon)),
-        ("ahead of its change", answer(third(5)), third(2), None, None),
-        ("over an answer to an earlier one", answer(third(5)), local(3), Some(third(2)), None),
-        ("over a write", answer(third(5)), local(3), None, Some(IncomingWon)),
+        ("ahead of its change", compensation(third(5)), third(2), None, None),
+        ("over an answer to an earlier one", compensation(third(5)), local(3), Some(third(2)), None),
+        ("over a write", compensation(third(5)), local(3), None, Some(IncomingWon)),
         ("the next write", write(8, version(5)), local(5), Some(version(5)), None),
         ("over a write with its version", write(8, version(5)), local(5), None, Some(IncomingWon)),
         ("over a write since", write(8, version(5)), local(6), Some(version(5)), Some(IncomingWon)),
@@ -85,7 +85,7 @@ fn an_answer_is_in_conflict_only_where_the_change_that_it_answers_is() {
         ("beside what was answered", write(8, version(1)), local(3), Some(third(2)), Some(IncomingWon)),
     ] {
         let mut script = Script::new(&[1], &[(1, here)]);
-        script.ledger.0.extend(answers.map(|change| (answered(key(1), here.origin), change)));
+        script.ledger.0.extend(compensations.map(|change| (compensated(key(1), here.origin), change)));
         script.run(lww(&[comes]));
         assert_eq!(script.verdicts, Vec::from_iter(verdict), "{case}");
     }
@@ -100,14 +100,14 @@ fn an_answer_to_an_answer_stands_for_the_change_that_both_go_back_to() {
         ("the change itself", write(5, version(1)), None),
         ("the next write", write(8, version(5)), None),
         ("upon the first answer", write(8, third(5)), None),
-        ("upon another answer to that", upon_an_answer(version(6), version(5)), None),
+        ("upon another answer to that", upon_a_compensation(version(6), version(5)), None),
         ("the same, passed on", passed_on_at(8, version(6)), None),
         ("the next write, which it beats", write(6, version(5)), Some(LocalWon)),
         ("beside all of them", write(8, version(1)), Some(IncomingWon)),
     ] {
         let mut script = Script::new(&[1], &[(1, local(6))]);
-        for (answer, change) in [(local(6), third(5)), (third(5), version(5))] {
-            script.ledger.0.insert(answered(key(1), answer.origin), change);
+        for (compensation, change) in [(local(6), third(5)), (third(5), version(5))] {
+            script.ledger.0.insert(compensated(key(1), compensation.origin), change);
         }
         script.run(lww(&[comes]));
         assert_eq!(script.verdicts, Vec::from_iter(verdict), "{case}");
@@ -119,10 +119,10 @@ fn an_answer_to_an_answer_stands_for_the_change_that_both_go_back_to() {
 fn the_ledger_learns_of_an_answer_that_is_applied_and_of_no_other() {
     for (here, learnt) in [(local(5), Some(local(5))), (local(9), None)] {
         let mut script = Script::new(&[1], &[(1, here)]);
-        script.run(lww(&[answer(local(5))]));
+        script.run(lww(&[compensation(local(5))]));
         let mut named = script.marks.iter().flat_map(|mark| &mark.named);
         assert_eq!(
-            named.find(|named| named.keys == [answered(key(1), SOURCE)]).map(|named| named.version),
+            named.find(|named| named.keys == [compensated(key(1), SOURCE)]).map(|named| named.version),
             learnt
         );
     }
@@ -141,11 +141,11 @@ fn a_deciding_ledger_learns_what_a_write_has_overwritten_and_an_answer_overwrite
         ("beside its base", deciding(&[write(version(5))]), Some(third(6)), &[version(7)]),
         ("it goes on", deciding(&[write(version(5))]), Some(version(5)), &[]),
         ("again", deciding(&[write(third(5))]), Some(version(8)), &[]),
-        ("an answer", deciding(&[answer(third(5))]), Some(local(3)), &[]),
+        ("an answer", deciding(&[compensation(third(5))]), Some(local(3)), &[]),
         ("where nobody decides", lww(&[write(third(5))]), None, &[]),
     ] {
         let mut script = Script::new(&[1], &Vec::from_iter(here.map(|here| (1, here))));
-        script.ledger.0.insert(answered(key(1), local(6).origin), third(5));
+        script.ledger.0.insert(compensated(key(1), local(6).origin), third(5));
         script.run(batch);
         let named = script.marks.iter().flat_map(|mark| &mark.named);
         let gone = named.filter(|named| named.keys == [overwritten(key(1), named.version.origin)]);
@@ -157,17 +157,17 @@ fn a_deciding_ledger_learns_what_a_write_has_overwritten_and_an_answer_overwrite
 fn an_answer_is_left_unanswered_where_the_target_has_its_change_and_no_answer_of_its_own_is_beaten() {
     let change = version(5);
     let another = Version::new(Micros(5), InstanceId(98));
-    for (case, comes, here, answers, replaced) in [
-        ("upon its change", answer(local(5)), local(5), None, Overwritten::Answered),
-        ("passed on", passed_on(local(5), local(5)), local(5), None, Overwritten::Answered),
-        ("over another's answer", passed_on(change, change), another, Some(change), Overwritten::Answered),
+    for (case, comes, here, compensations, replaced) in [
+        ("upon its change", compensation(local(5)), local(5), None, Overwritten::Compensated),
+        ("passed on", passed_on(local(5), local(5)), local(5), None, Overwritten::Compensated),
+        ("over another's answer", passed_on(change, change), another, Some(change), Overwritten::Compensated),
         ("over the target's answer", passed_on(change, change), local(5), Some(change), Overwritten::Unseen),
-        ("ahead of its change", answer(third(5)), third(2), None, Overwritten::Unseen),
+        ("ahead of its change", compensation(third(5)), third(2), None, Overwritten::Unseen),
         ("a write with its version", update(10, 1, 6, Some(local(5))), local(5), None, Overwritten::Seen),
         ("a write that is passed on", passed_on(local(5), local(2)), local(5), None, Overwritten::Seen),
     ] {
         let mut script = Script::new(&[1], &[(1, here)]);
-        script.ledger.0.extend(answers.map(|change| (answered(key(1), here.origin), change)));
+        script.ledger.0.extend(compensations.map(|change| (compensated(key(1), here.origin), change)));
         script.run(lww(&[comes]));
         assert_eq!(script.replaced, [replaced], "{case}");
     }
@@ -185,26 +185,26 @@ fn a_change_that_goes_on_with_its_transaction_has_not_seen_another_version() {
 
 #[test]
 fn a_write_is_answered_unless_it_may_be_an_answer_itself() {
-    use Overwritten::{Answered, Seen, Unseen};
-    for (case, replaces, is_carried, follows_others, changes_table, is_answered) in [
+    use Overwritten::{Compensated, Seen, Unseen};
+    for (case, replaces, is_carried, follows_others, changes_table, is_compensated) in [
         ("an application's write", Seen, false, false, true, true),
         ("of columns that the target lacks", Seen, false, false, false, false),
         ("the same, carried", Seen, true, false, false, true),
         ("the same, over what its writer had not seen", Unseen, false, false, false, true),
-        ("an answer to what the target has", Answered, true, false, true, false),
-        ("the same, behind another write of its row", Answered, false, true, false, true),
+        ("an answer to what the target has", Compensated, true, false, true, false),
+        ("the same, behind another write of its row", Compensated, false, true, false, true),
     ] {
         let before = Span { at: 0, len: 8 };
         let op = WriteOp::Update { before, after: if is_carried { before } else { Span { at: 8, len: 8 } } };
         let delivery = update(10, 1, 6, None);
         let write = RowWrite { delivery, row: 0, table: 0, op, key: key(1), version: version(6), replaces };
-        assert_eq!(write.is_to_answer(follows_others, || changes_table), is_answered, "{case}");
+        assert_eq!(write.is_to_be_compensated(follows_others, || changes_table), is_compensated, "{case}");
     }
 }
 
 #[test]
 fn an_answer_is_carried_as_the_target_may_have_its_value_already() {
-    for (comes, carried) in [(answer(third(5)), 1), (update(10, 1, 6, Some(third(5))), 0)] {
+    for (comes, carried) in [(compensation(third(5)), 1), (update(10, 1, 6, Some(third(5))), 0)] {
         let mut script = Script::new(&[1], &[(1, third(5))]);
         script.run(relaying(&[comes]));
         assert_eq!(script.marks.iter().flat_map(|mark| &mark.carried).count(), carried);

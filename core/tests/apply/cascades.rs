@@ -13,19 +13,19 @@ use std::sync::Arc;
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use weft_core::cascade::CascadeGraph;
-use weft_core::channel::recovery::start_after;
-use weft_core::channel::runs::ShardRuns;
-use weft_core::channel::schedule::{Pushed, Scheduler, ShardId};
-use weft_core::delivery::{Consistency, Delivery};
-use weft_core::filter::decide::ConflictRule;
-use weft_core::ledger::Ledger;
-use weft_core::mark::{Epoch, Mark};
-use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase};
-use weft_core::sink::queue::Queue;
-use weft_core::sink::step::Step;
-use weft_core::tables::{NameCase, TableName};
-use weft_core::transaction::{Body, RowKind};
+use weft_core::apply::applier::batch::{Apply, ApplyConfig, Batcher, MarkBase};
+use weft_core::apply::applier::queue::Queue;
+use weft_core::apply::applier::step::Step;
+use weft_core::capture::ledger::Ledger;
+use weft_core::capture::mark::{Epoch, Mark};
+use weft_core::common::tables::{NameCase, TableName};
+use weft_core::common::transaction::{Body, RowKind};
+use weft_core::transport::cascade::CascadeGraph;
+use weft_core::transport::channel::recovery::start_after;
+use weft_core::transport::channel::runs::ShardRuns;
+use weft_core::transport::channel::schedule::{Pushed, Scheduler, ShardId};
+use weft_core::transport::delivery::{Consistency, Delivery};
+use weft_core::transport::filter::decide::ConflictRule;
 
 use super::{paths, schedule};
 use database::{EXCLUDED, TABLES, draw_keys, place_of};
@@ -136,7 +136,7 @@ impl CascadeWorld {
         }
         match step {
             Step::Done(report) => {
-                assert_eq!(report.rows_mended, 0, "a row was not as the source had it");
+                assert_eq!(report.rows_adjusted, 0, "a row was not as the source had it");
                 for (table, net) in report.net_deletes.tables {
                     *self.net_deletes.entry(table).or_default() += net;
                 }

@@ -1,7 +1,7 @@
 //! Tests that after any random run of a [`World`], every key has the row of its greatest version.
 
-use weft_core::filter::decide::ConflictRule;
-use weft_core::tables::TableName;
+use weft_core::common::tables::TableName;
+use weft_core::transport::filter::decide::ConflictRule;
 
 use super::source::Source;
 use super::world::World;

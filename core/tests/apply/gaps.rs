@@ -1,9 +1,9 @@
 //! Tests of batches after a gap in capture, during which rows may have been written without getting a
 //! version.
 
-use weft_core::filter::verdict::Verdict;
-use weft_core::ledger::GAP_END;
-use weft_core::time::JUMP_MAX_US;
+use weft_core::capture::ledger::GAP_END;
+use weft_core::common::time::JUMP_MAX_US;
+use weft_core::transport::filter::verdict::Verdict;
 
 use super::paths::{delete, local, lww, relaying, row, update};
 use super::script::Script;

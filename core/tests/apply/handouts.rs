@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use weft_core::catalog::CatalogId;
-use weft_core::channel::schedule::{Pushed, ScheduleConfig, Scheduler, ShardId, ShardUnits};
-use weft_core::delivery::Consistency;
-use weft_core::delivery::Delivery;
-use weft_core::delivery::Unit;
-use weft_core::mark::ScnRange;
-use weft_core::scn::Scn;
-use weft_core::tables::TableFilter;
-use weft_core::time::Micros;
-use weft_core::transaction::{Body, DdlKind, Part};
+use weft_core::capture::mark::ScnRange;
+use weft_core::common::catalog::CatalogId;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableFilter;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{Body, DdlKind, Part};
+use weft_core::transport::channel::schedule::{Pushed, ScheduleConfig, Scheduler, ShardId, ShardUnits};
+use weft_core::transport::delivery::Consistency;
+use weft_core::transport::delivery::Delivery;
+use weft_core::transport::delivery::Unit;
 
 use super::schedule::{config, scheduler};
 use super::support::{Builder, Change, Row, key, scn, version};

@@ -4,19 +4,19 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use weft_core::binlog::value::Value;
-use weft_core::catalog::index::IndexPart;
-use weft_core::catalog::{Column, TableVersion, UniqueKey};
-use weft_core::channel::window::join;
-use weft_core::delivery::Delivery;
-use weft_core::filter::decide::ConflictRule;
-use weft_core::key::TableKeys;
-use weft_core::key::hasher::value_of_all_rows_before;
-use weft_core::key_hash::KeyHash;
-use weft_core::scn::Scn;
-use weft_core::sink::step::{Outcome, Step};
-use weft_core::stop::{StopCode, StopKind};
-use weft_core::transaction::{Body, Span, UniqueStamp};
+use weft_core::apply::applier::step::{Outcome, Step};
+use weft_core::capture::binlog::value::Value;
+use weft_core::capture::key::TableKeys;
+use weft_core::capture::key::hasher::legacy_table_wide_value;
+use weft_core::common::catalog::index::IndexPart;
+use weft_core::common::catalog::{Column, TableVersion, UniqueKey};
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::{StopCode, StopKind};
+use weft_core::common::transaction::{Body, Span, UniqueStamp};
+use weft_core::transport::channel::groups::join;
+use weft_core::transport::delivery::Delivery;
+use weft_core::transport::filter::decide::ConflictRule;
 
 use super::paths::{batch, lww, row, update};
 use super::script::Script;
@@ -35,7 +35,7 @@ fn rows_without_a_key_stop_the_shard_instead_of_being_folded_into_one() {
         rows.rows.iter_mut().for_each(|row| row.key = KeyHash::NONE);
         let mut apply = batch(rule, &[Arc::new(delivery)]);
         assert!(matches!(apply.start(), Step::Begin(_)));
-        let ledger = weft_core::ledger::Ledger::default();
+        let ledger = weft_core::capture::ledger::Ledger::default();
         assert!(matches!(apply.next(Outcome::Ok, &ledger), Step::RollBack));
         let Step::Stop(stop) = apply.next(Outcome::Ok, &ledger) else { panic!("it stops") };
         assert_eq!(stop.kind, StopKind::DoesNotFit);
@@ -45,7 +45,7 @@ fn rows_without_a_key_stop_the_shard_instead_of_being_folded_into_one() {
 }
 
 /// A delivery of one row change whose table has a key in a collation that Weft has no collation keys for.
-fn unweighed(n: u64, change: Change) -> Arc<Delivery> {
+fn inexact_key(n: u64, change: Change) -> Arc<Delivery> {
     Arc::new(keyed_by(9999, n, change))
 }
 
@@ -75,7 +75,7 @@ const NEWLY_WEIGHED: u16 = 2304;
 /// The same as that release stamped it: the key's hash is another one, and all rows of the table have a value.
 fn of_earlier_release(n: u64, change: Change) -> Arc<Delivery> {
     let mut delivery = keyed_by(NEWLY_WEIGHED, n, change);
-    let hash = value_of_all_rows_before(&delivery.tables[0]).expect("its key is newly weighed");
+    let hash = legacy_table_wide_value(&delivery.tables[0]).expect("its key is newly weighed");
     let Body::Rows(rows) = &mut delivery.transaction.header.body else { panic!("it has rows") };
     rows.unique.push(UniqueStamp { row: 0, hash, after: true, changed: false });
     Arc::new(delivery)
@@ -101,7 +101,7 @@ fn a_change_that_an_earlier_release_could_not_weigh_stops_the_shard_where_versio
     let insert = || Change::of(None, Some(row(1, 1)), version(9), None);
     let mut apply = lww(&[Arc::new(keyed_by(NEWLY_WEIGHED, 30, insert())), of_earlier_release(31, insert())]);
     assert!(matches!(apply.start(), Step::Begin(_)));
-    let ledger = weft_core::ledger::Ledger::default();
+    let ledger = weft_core::capture::ledger::Ledger::default();
     assert!(matches!(apply.next(Outcome::Ok, &ledger), Step::RollBack));
     let Step::Stop(stop) = apply.next(Outcome::Ok, &ledger) else { panic!("it stops") };
     assert!(
@@ -126,7 +126,7 @@ fn insert_text(collation: u16, text: &str) -> Arc<Delivery> {
 fn a_primary_key_that_ends_in_a_space_stops_the_shard_only_in_an_unknown_collation_that_does_not_pad() {
     const CZECH_CI: u16 = 234;
     const CS_0900_AI_CI: u16 = 266;
-    let ledger = weft_core::ledger::Ledger::default();
+    let ledger = weft_core::capture::ledger::Ledger::default();
     for (collation, text) in [(CZECH_CI, "a "), (CS_0900_AI_CI, "a"), (255, "a ")] {
         let mut apply = lww(&[insert_text(collation, text)]);
         apply.start();
@@ -184,7 +184,7 @@ fn a_unique_key_over_an_expression_stops_the_shard_where_versions_decide() {
     delivery.tables = [Arc::new(table)].into();
     let mut apply = lww(&[update(20, 1, 8, None), Arc::new(delivery)]);
     assert!(matches!(apply.start(), Step::Begin(_)));
-    let ledger = weft_core::ledger::Ledger::default();
+    let ledger = weft_core::capture::ledger::Ledger::default();
     assert!(matches!(apply.next(Outcome::Ok, &ledger), Step::RollBack));
     let Step::Stop(stop) = apply.next(Outcome::Ok, &ledger) else { panic!("it stops") };
     assert_eq!((stop.kind, stop.scn.map(Scn::transaction)), (StopKind::DoesNotFit, Some(scn(30))));
@@ -207,7 +207,7 @@ fn keys_that_cannot_be_weighed_are_written_in_order_and_unfolded_one_way() {
     ];
     let deliveries: Vec<Arc<Delivery>> = (10..)
         .zip(changes)
-        .map(|(n, (before, after))| unweighed(n, Change::of(before, after, version(n), None)))
+        .map(|(n, (before, after))| inexact_key(n, Change::of(before, after, version(n), None)))
         .collect();
     let mut script = Script::new(&[], &[]);
     let steps = script.run(batch(ConflictRule::None, &deliveries));

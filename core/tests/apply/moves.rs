@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use weft_core::filter::decide::ConflictRule;
+use weft_core::transport::filter::decide::ConflictRule;
 
 use super::paths::{batch, row};
 use super::script::Script;

@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
-use weft_core::channel::runs::ShardRuns;
-use weft_core::delivery::Delivery;
-use weft_core::filter::decide::ConflictRule;
-use weft_core::filter::verdict::Verdict;
-use weft_core::key_hash::KeyHash;
-use weft_core::mark::ScnRange;
-use weft_core::scn::{LogPosition, Scn};
-use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase, row_events};
-use weft_core::sink::merge::Merging;
-use weft_core::sink::step::{Found, Outcome, RetryCause, Step};
-use weft_core::stop::{Stop, StopCode, StopKind};
-use weft_core::time::Micros;
-use weft_core::transaction::Part;
-use weft_core::version::Version;
+use weft_core::apply::applier::batch::{Apply, ApplyConfig, Batcher, MarkBase, row_events};
+use weft_core::apply::applier::merge::Merging;
+use weft_core::apply::applier::step::{Found, Outcome, RetryCause, Step};
+use weft_core::capture::mark::ScnRange;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::{LogPosition, Scn};
+use weft_core::common::stop::{Stop, StopCode, StopKind};
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::Part;
+use weft_core::common::version::Version;
+use weft_core::transport::channel::runs::ShardRuns;
+use weft_core::transport::delivery::Delivery;
+use weft_core::transport::filter::decide::ConflictRule;
+use weft_core::transport::filter::verdict::Verdict;
 
 use super::script::Script;
 use super::support::{Builder, Change, Row, SOURCE, TARGET, key, scn, unit, version};
@@ -38,7 +38,7 @@ pub fn config(rule: ConflictRule, passes_on: bool) -> ApplyConfig {
         names_versions: false,
         source: SOURCE,
         target: TARGET,
-        began_apart: false,
+        began_with_different_rows: false,
         decides: false,
         merging: Merging::No,
         passes_on,
@@ -60,7 +60,10 @@ pub fn relaying(deliveries: &[Arc<Delivery>]) -> Apply {
 
 /// A batch between sites that started with different rows.
 pub fn begun_apart(deliveries: &[Arc<Delivery>]) -> Apply {
-    batch_of(ApplyConfig { began_apart: true, ..config(ConflictRule::LastWriteWins, false) }, deliveries)
+    batch_of(
+        ApplyConfig { began_with_different_rows: true, ..config(ConflictRule::LastWriteWins, false) },
+        deliveries,
+    )
 }
 
 /// A batch for a target that runs the conflict resolver.
@@ -180,7 +183,7 @@ fn a_delete_that_finds_no_row_begins_again_under_gap_locks_and_is_named() {
     let again = ["BeginWithGaps", "Lock", "ReadPosition", "AwaitLedger", "WriteMark", "Commit", "Done"];
     assert_eq!(steps, [&["Begin", "Lock", "RollBack"], &again[..]].concat());
     assert_eq!(script.marks[0].named[0].keys, [key(1)], "it leaves no row event but has a version");
-    assert_eq!(script.report().rows_mended, 1);
+    assert_eq!(script.report().rows_adjusted, 1);
 }
 
 #[test]
@@ -309,7 +312,7 @@ fn rows_of_a_key_are_folded_to_the_last() {
     let named: Vec<_> =
         script.marks[0].named.iter().map(|named| (named.version, named.keys.clone())).collect();
     assert_eq!(named, [(version(30), vec![key(1)]), (version(40), vec![key(2)])]);
-    assert_eq!(script.report().rows_mended, 0);
+    assert_eq!(script.report().rows_adjusted, 0);
     assert_eq!(script.report().rows_applied, 4);
     assert_eq!(script.marks[0].runs, [ScnRange { first: scn(10), last: scn(40) }]);
 }
@@ -361,7 +364,7 @@ fn without_a_rule_a_batch_begins_again_where_a_row_is_not_as_expected_and_mends_
     let corrected = ["RollBack", "Begin", "Lock", "WriteMark", "Write", "Commit", "Done"];
     assert_eq!(steps, [&["Begin", "WriteMark", "Write"], &corrected[..]].concat());
     assert_eq!(script.writes[3..], ["update 2=50", "insert 1=10"]);
-    assert_eq!(script.report().rows_mended, 3);
+    assert_eq!(script.report().rows_adjusted, 3);
 }
 
 /// The row was deleted and inserted again at the source, before a copy had brought it. Another shard applied the insert, and the

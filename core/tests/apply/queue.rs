@@ -1,11 +1,11 @@
 //! Compares a shard's queue of units with a plain list, under random operations.
 
 use proptest::prelude::*;
-use weft_core::catalog::CatalogId;
-use weft_core::delivery::Unit;
-use weft_core::scn::Scn;
-use weft_core::sink::queue::Queue;
-use weft_core::transaction::Part;
+use weft_core::apply::applier::queue::Queue;
+use weft_core::common::catalog::CatalogId;
+use weft_core::common::scn::Scn;
+use weft_core::common::transaction::Part;
+use weft_core::transport::delivery::Unit;
 
 use super::support::{Builder, Row, scn};
 

@@ -6,17 +6,17 @@ use std::sync::Arc;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use weft_core::channel::recovery::{StoredWatermark, start_after};
-use weft_core::channel::repeats::Repeats;
-use weft_core::channel::runs::ShardRuns;
-use weft_core::channel::schedule::{Scheduler, ShardId};
-use weft_core::channel::track::AllApplied;
-use weft_core::delivery::{Consistency, Delivery, Unit};
-use weft_core::gtid::Gtid;
-use weft_core::instance::InstanceId;
-use weft_core::mark::{Epoch, Mark};
-use weft_core::scn::Scn;
-use weft_core::time::Micros;
+use weft_core::capture::mark::{Epoch, Mark};
+use weft_core::common::gtid::Gtid;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::common::time::Micros;
+use weft_core::transport::channel::recovery::{StoredWatermark, start_after};
+use weft_core::transport::channel::repeats::Repeats;
+use weft_core::transport::channel::runs::ShardRuns;
+use weft_core::transport::channel::schedule::{Scheduler, ShardId};
+use weft_core::transport::channel::watermark::AllApplied;
+use weft_core::transport::delivery::{Consistency, Delivery, Unit};
 
 use super::schedule::config;
 use super::support::{Builder, Row};

@@ -5,21 +5,21 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
 use proptest::prelude::*;
-use weft_core::catalog::CatalogId;
-use weft_core::channel::recovery::ScheduleStart;
-use weft_core::channel::schedule::{Pushed, ScheduleConfig, Scheduler, ShardId};
-use weft_core::channel::track::Watermark;
-use weft_core::delivery::Consistency;
-use weft_core::delivery::Delivery;
-use weft_core::delivery::Unit;
-use weft_core::key_hash::KeyHash;
-use weft_core::mark::ScnRange;
-use weft_core::mark::gtids::AppliedGtids;
-use weft_core::mark::runs::AppliedSet;
-use weft_core::scn::Scn;
-use weft_core::tables::TableFilter;
-use weft_core::time::Micros;
-use weft_core::transaction::{DdlKind, Part, RowKind};
+use weft_core::capture::mark::ScnRange;
+use weft_core::capture::mark::gtids::AppliedGtids;
+use weft_core::capture::mark::runs::AppliedSet;
+use weft_core::common::catalog::CatalogId;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableFilter;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{DdlKind, Part, RowKind};
+use weft_core::transport::channel::recovery::ScheduleStart;
+use weft_core::transport::channel::schedule::{Pushed, ScheduleConfig, Scheduler, ShardId};
+use weft_core::transport::channel::watermark::Watermark;
+use weft_core::transport::delivery::Consistency;
+use weft_core::transport::delivery::Delivery;
+use weft_core::transport::delivery::Unit;
 
 use super::support::{Builder, Change, Row, key, scn, unique_key, version};
 

@@ -3,19 +3,19 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use weft_core::delivery::Delivery;
-use weft_core::filter::verdict::Verdict;
-use weft_core::key_hash::KeyHash;
-use weft_core::ledger::LedgerView;
-use weft_core::mark::Mark;
-use weft_core::scn::LogPosition;
-use weft_core::sink::apply::Apply;
-use weft_core::sink::step::{
+use weft_core::apply::applier::batch::Apply;
+use weft_core::apply::applier::step::{
     ConflictRecord, Found, Isolation, LockBy, Outcome, Overwritten, ReadRow, Report, RowSeen, Step, WriteOp,
 };
-use weft_core::stop::Stop;
-use weft_core::time::Micros;
-use weft_core::version::Version;
+use weft_core::capture::ledger::LedgerView;
+use weft_core::capture::mark::Mark;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::LogPosition;
+use weft_core::common::stop::Stop;
+use weft_core::common::time::Micros;
+use weft_core::common::version::Version;
+use weft_core::transport::delivery::Delivery;
+use weft_core::transport::filter::verdict::Verdict;
 
 use super::support::{Row, key, unit};
 

@@ -3,13 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use weft_core::key_hash::KeyHash;
-use weft_core::ledger::LedgerView;
-use weft_core::mark::Mark;
-use weft_core::scn::LogPosition;
-use weft_core::sink::step::{Found, Isolation, LockBy, LockRow, Outcome, RowWrite, WriteOp};
-use weft_core::time::Micros;
-use weft_core::version::Version;
+use weft_core::apply::applier::step::{Found, Isolation, LockBy, LockRow, Outcome, RowWrite, WriteOp};
+use weft_core::capture::ledger::LedgerView;
+use weft_core::capture::mark::Mark;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::LogPosition;
+use weft_core::common::time::Micros;
+use weft_core::common::version::Version;
 
 use super::support::{Row, TARGET, key};
 

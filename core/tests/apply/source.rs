@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use rand::Rng;
 use rand::rngs::StdRng;
-use weft_core::delivery::Delivery;
-use weft_core::transaction::Part;
-use weft_core::version::Version;
+use weft_core::common::transaction::Part;
+use weft_core::common::version::Version;
+use weft_core::transport::delivery::Delivery;
 
 use super::support::{Builder, Change, Row, version};
 

@@ -4,20 +4,20 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use weft_core::catalog::{CatalogId, TableVersion, UniqueKey};
-use weft_core::delivery::Delivery;
-use weft_core::delivery::Unit;
-use weft_core::gtid::Gtid;
-use weft_core::instance::InstanceId;
-use weft_core::key_hash::KeyHash;
-use weft_core::scn::Scn;
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
-use weft_core::transaction::{
+use weft_core::common::catalog::{CatalogId, TableVersion, UniqueKey};
+use weft_core::common::gtid::Gtid;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{
     Body, Ddl, DdlKind, Moved, ParentSide, ParentStamp, Part, RowKind, RowStamp, Rows, Span, TableUse,
     Transaction, TransactionHeader, UniqueStamp,
 };
-use weft_core::version::Version;
+use weft_core::common::version::Version;
+use weft_core::transport::delivery::Delivery;
+use weft_core::transport::delivery::Unit;
 
 pub const SOURCE: InstanceId = InstanceId(1);
 pub const TARGET: InstanceId = InstanceId(2);

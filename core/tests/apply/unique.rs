@@ -3,15 +3,15 @@
 
 use std::sync::Arc;
 
-use weft_core::delivery::Delivery;
-use weft_core::filter::decide::ConflictRule;
-use weft_core::filter::verdict::Verdict;
-use weft_core::sink::step::{Outcome, RetryCause, Step};
-use weft_core::stop::StopKind;
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
-use weft_core::transaction::{Body, Part};
-use weft_core::version::Version;
+use weft_core::apply::applier::step::{Outcome, RetryCause, Step};
+use weft_core::common::stop::StopKind;
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{Body, Part};
+use weft_core::common::version::Version;
+use weft_core::transport::delivery::Delivery;
+use weft_core::transport::filter::decide::ConflictRule;
+use weft_core::transport::filter::verdict::Verdict;
 
 use super::paths::{USUAL, batch, begun_apart, local, lww};
 use super::script::Script;
@@ -191,7 +191,7 @@ fn rows_that_take_each_others_values_are_written_without_meeting() {
     script.run(lww(&[with_unique(10, &ring, 8)]));
     assert_eq!(script.writes[3..], ["delete 1=10", "update 3=10", "update 2=10", "insert 1=10"]);
     assert!(script.marks[1].evictions.is_empty());
-    assert_eq!(script.report().rows_mended, 0);
+    assert_eq!(script.report().rows_adjusted, 0);
 }
 
 /// The delivery as one of so many parts of a large transaction.

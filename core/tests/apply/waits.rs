@@ -1,7 +1,7 @@
 //! Tests of how a large transaction handles lock wait timeouts and waits for the ledger.
 
-use weft_core::filter::decide::ConflictRule;
-use weft_core::sink::step::{Found, Outcome, RetryCause, Step};
+use weft_core::apply::applier::step::{Found, Outcome, RetryCause, Step};
+use weft_core::transport::filter::decide::ConflictRule;
 
 use super::paths::{batch, lww, part, update};
 use super::script::Script;

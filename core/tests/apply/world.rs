@@ -6,27 +6,27 @@ use std::sync::Arc;
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use weft_core::catalog::{TableVersion, UniqueKey};
-use weft_core::channel::order::OrderedTables;
-use weft_core::channel::recovery::ScheduleStart;
-use weft_core::channel::runs::ShardRuns;
-use weft_core::channel::schedule::{ScheduleConfig, Scheduler, ShardId};
-use weft_core::channel::track::Watermark;
-use weft_core::delivery::Consistency;
-use weft_core::delivery::Delivery;
-use weft_core::delivery::Unit;
-use weft_core::filter::decide::ConflictRule;
-use weft_core::key_hash::KeyHash;
-use weft_core::mark::gtids::AppliedGtids;
-use weft_core::mark::runs::AppliedSet;
-use weft_core::scn::Scn;
-use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase, StaleTables};
-use weft_core::sink::merge::Merging;
-use weft_core::sink::step::{Outcome, RetryCause, RowSeen, RowWrite, Step};
-use weft_core::stop::StopKind;
-use weft_core::tables::TableFilter;
-use weft_core::time::Micros;
-use weft_core::version::Version;
+use weft_core::apply::applier::batch::{Apply, ApplyConfig, Batcher, MarkBase, StaleTables};
+use weft_core::apply::applier::merge::Merging;
+use weft_core::apply::applier::step::{Outcome, RetryCause, RowSeen, RowWrite, Step};
+use weft_core::capture::mark::gtids::AppliedGtids;
+use weft_core::capture::mark::runs::AppliedSet;
+use weft_core::common::catalog::{TableVersion, UniqueKey};
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::StopKind;
+use weft_core::common::tables::TableFilter;
+use weft_core::common::time::Micros;
+use weft_core::common::version::Version;
+use weft_core::transport::channel::ordered_tables::OrderedTables;
+use weft_core::transport::channel::recovery::ScheduleStart;
+use weft_core::transport::channel::runs::ShardRuns;
+use weft_core::transport::channel::schedule::{ScheduleConfig, Scheduler, ShardId};
+use weft_core::transport::channel::watermark::Watermark;
+use weft_core::transport::delivery::Consistency;
+use weft_core::transport::delivery::Delivery;
+use weft_core::transport::delivery::Unit;
+use weft_core::transport::filter::decide::ConflictRule;
 
 use super::server::Server;
 use super::source::{IDS, Source, VALUES};
@@ -150,7 +150,7 @@ impl World {
             names_versions: true,
             source: SOURCE,
             target: TARGET,
-            began_apart: false,
+            began_with_different_rows: false,
             decides: false,
             merging: Merging::No,
             passes_on: false,

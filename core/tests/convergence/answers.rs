@@ -8,8 +8,8 @@
 use rand::rngs::StdRng;
 use rand::seq::{IndexedMutRandom, IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
-use weft_core::filter::referee::{PureRule, Ruling};
-use weft_core::filter::verdict::Verdict;
+use weft_core::transport::filter::resolver::{PureRule, Ruling};
+use weft_core::transport::filter::verdict::Verdict;
 
 use crate::mesh::table::{Row, TABLE};
 use crate::mesh::world::{World, tell};
@@ -73,7 +73,7 @@ impl Story {
             0 => self.world.sites.choose_mut(&mut self.random).expect("some").fail_over(),
             1 => self.world.docket().lose_patience(),
             2 => self.world.sites.choose_mut(&mut self.random).expect("some").stored.kept.here ^= 1,
-            3..9 => self.world.hear(&self.rule, FIRST),
+            3..9 => self.world.decide_case(&self.rule, FIRST),
             _ => {
                 let line = *self.world.lines().choose(&mut self.random).expect("some");
                 self.world.take(line, *[1, 1, 1, 3].choose(&mut self.random).expect("some"));
@@ -89,7 +89,7 @@ impl Story {
         (0..60).for_each(|_| self.go_on());
         for _ in 0..10 {
             self.world.drain();
-            self.world.hear(&self.rule, FIRST);
+            self.world.decide_case(&self.rule, FIRST);
         }
         assert!(!self.world.docket().has_open(), "a conflict waits, and nothing is under way");
         self.has_deleted = false;

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use rand::Rng;
-use weft_core::ledger::LedgerView;
-use weft_core::repair::{Authority, Ground, LedgerTimes, restated_version};
-use weft_core::time::Micros;
+use weft_core::apply::repair::{Authority, ChoiceReason, LedgerTimes, restated_version};
+use weft_core::capture::ledger::LedgerView;
+use weft_core::common::time::Micros;
 
 use crate::model::{Faults, SECOND, World};
 use crate::repair::{Mutation, differing, seen};
@@ -33,7 +33,7 @@ fn compare(world: &mut World, mutation: Option<Mutation>) -> Result<(), String> 
         let has_rows = |site: usize| seen.iter().any(|key| key[site].row.is_some());
         let (right, ground) =
             Authority::Ranked(vec![0, 1, 2]).choose(&seen, times, has_rows).expect("one is ranked");
-        if ground != Ground::Source {
+        if ground != ChoiceReason::Source {
             let version = restated_version(&seen, times, world.sites[right].id);
             world.sites[right].restate(&keys, version, world.clocks[right]);
         }

@@ -6,7 +6,7 @@
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use weft_core::transaction::RowKind;
+use weft_core::common::transaction::RowKind;
 
 use crate::site::{Change, Logged, Pk, Row, Site};
 
@@ -113,9 +113,9 @@ impl World {
         self.channels.iter_mut().for_each(|channel| channel.floor = channel.seen);
         let oldest = *self.clocks.iter().min().expect("there are sites");
         for site in &mut self.sites {
-            site.floor = weft_core::time::Micros(oldest);
+            site.floor = weft_core::common::time::Micros(oldest);
             if self.rng.random_bool(0.5) {
-                site.ledger.expire(weft_core::time::Micros(oldest));
+                site.ledger.expire(weft_core::common::time::Micros(oldest));
             }
         }
     }

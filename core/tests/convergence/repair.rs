@@ -2,9 +2,9 @@
 
 use rand::Rng;
 use rand::seq::SliceRandom;
-use weft_core::ledger::LedgerView;
-use weft_core::repair::{Judgement, LedgerTimes, SeenRow, groups, judge, restated_version};
-use weft_core::time::Micros;
+use weft_core::apply::repair::{LedgerTimes, SeenRow, VersionOutcome, groups, judge, restated_version};
+use weft_core::capture::ledger::LedgerView;
+use weft_core::common::time::Micros;
 
 use crate::model::{Faults, SECOND, World};
 use crate::site::{Pk, Row, hash};
@@ -85,8 +85,10 @@ fn restate(world: &mut World, all: Vec<Vec<Pk>>, mutation: Option<Mutation>) {
         keys.shuffle(&mut world.rng);
         let seen = seen(world, &keys);
         match judge(&seen, times) {
-            Judgement::Agreed => continue,
-            judgement => assert_eq!(judgement, Judgement::Undecided, "no version tells of damage: {seen:?}"),
+            VersionOutcome::Agreed => continue,
+            judgement => {
+                assert_eq!(judgement, VersionOutcome::Undecided, "no version tells of damage: {seen:?}")
+            }
         }
         let together = if mutation == Some(Mutation::EachRowItsOwnVersion) { 1 } else { keys.len() };
         for (keys, seen) in keys.chunks(together).zip(seen.chunks(together)) {

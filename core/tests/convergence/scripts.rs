@@ -9,16 +9,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
-use weft_core::binlog::classify::{Statement, classify};
-use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem};
-use weft_core::channel::routes::Routes;
-use weft_core::ddl::history::{Precedent, TableHistory};
-use weft_core::ddl::origin::StatementId;
-use weft_core::ddl::settlement::Settlement;
-use weft_core::ddl::statement::{Locking, SchemaChange};
-use weft_core::instance::InstanceId;
-use weft_core::scn::Scn;
-use weft_core::tables::TableName;
+use weft_core::capture::binlog::classify::{Statement, classify};
+use weft_core::capture::ddl::history::{Precedent, TableHistory};
+use weft_core::capture::ddl::origin::StatementId;
+use weft_core::capture::ddl::settlement::Settlement;
+use weft_core::capture::ddl::statement::{Locking, SchemaChange};
+use weft_core::common::catalog::{CatalogEntry, CatalogId, CatalogItem};
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableName;
+use weft_core::transport::channel::routes::Routes;
 
 use super::seeds;
 

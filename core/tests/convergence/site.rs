@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use weft_core::filter::decide::{Action, ConflictRule, decide};
-use weft_core::filter::unique::{UniqueContest, contest};
-use weft_core::instance::InstanceId;
-use weft_core::key_hash::KeyHash;
-use weft_core::ledger::{Ledger, LedgerView};
-use weft_core::mark::{Eviction, Mark, Named};
-use weft_core::scn::Scn;
-use weft_core::stamp::{self, PlacedMark};
-use weft_core::time::Micros;
-use weft_core::transaction::{Moved, RowKind, RowStamp, Rows, Span};
-use weft_core::version::Version;
+use weft_core::capture::ledger::{Ledger, LedgerView};
+use weft_core::capture::mark::{Eviction, Mark, NamedKeys};
+use weft_core::capture::stamp::{self, PlacedMark};
+use weft_core::common::instance::InstanceId;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::Scn;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{Moved, RowKind, RowStamp, Rows, Span};
+use weft_core::common::version::Version;
+use weft_core::transport::filter::decide::{Action, ConflictRule, decide};
+use weft_core::transport::filter::unique::{UniqueContest, contest};
 
 use crate::model::Faults;
 
@@ -55,7 +55,7 @@ pub struct Site {
 #[derive(Default)]
 struct Writes {
     native: Vec<Change>,
-    named: Vec<Named>,
+    named: Vec<NamedKeys>,
     evictions: Vec<(Pk, Version)>,
 }
 
@@ -189,7 +189,7 @@ impl Site {
         absent: &mut Vec<(Pk, Row)>,
     ) {
         let name = |writes: &mut Writes, pk| {
-            writes.named.push(Named { version: stamp.version, keys: vec![hash(pk)] });
+            writes.named.push(NamedKeys { version: stamp.version, keys: vec![hash(pk)] });
         };
         if let (Some((old_pk, _)), Some(moved)) = (change.before, &stamp.moved)
             && self.wins(old_pk, stamp, moved.base, writes)

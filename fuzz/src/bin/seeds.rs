@@ -6,23 +6,25 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use weft_core::binlog::event::{EventHeader, EventType, HEADER_BYTES};
-use weft_core::binlog::format::Format;
-use weft_core::binlog::format::{Checksum, Checksums};
-use weft_core::binlog::table_map::TableMap;
-use weft_core::buffer::row_filter::RowFilter;
-use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem};
-use weft_core::instance::InstanceId;
-use weft_core::key_hash::KeyHash;
-use weft_core::link::codec::encode;
-use weft_core::link::message::{FromClient, FromServer, Hello, PROTOCOL, Pull, Purpose};
-use weft_core::link::pack::Packer;
-use weft_core::link::proof::opening;
-use weft_core::scn::Scn;
-use weft_core::tables::TableFilter;
-use weft_core::time::Micros;
-use weft_core::transaction::{Body, RowKind, RowStamp, Rows, Span, TableUse, Transaction, TransactionHeader};
-use weft_core::version::Version;
+use weft_core::capture::binlog::event::{EventHeader, EventType, HEADER_BYTES};
+use weft_core::capture::binlog::format::Format;
+use weft_core::capture::binlog::format::{Checksum, Checksums};
+use weft_core::capture::binlog::table_map::TableMap;
+use weft_core::capture::buffer::row_filter::RowFilter;
+use weft_core::common::catalog::{CatalogEntry, CatalogId, CatalogItem};
+use weft_core::common::instance::InstanceId;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableFilter;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{
+    Body, RowKind, RowStamp, Rows, Span, TableUse, Transaction, TransactionHeader,
+};
+use weft_core::common::version::Version;
+use weft_core::transport::link::codec::encode;
+use weft_core::transport::link::compression::LinkCompressor;
+use weft_core::transport::link::message::{FromClient, FromServer, Hello, PROTOCOL, Pull, Purpose};
+use weft_core::transport::link::proof::opening;
 use weft_fuzz::pack::BETWEEN;
 
 fn main() -> io::Result<()> {
@@ -121,7 +123,7 @@ fn pulled(corpus: &Path, name: &str, table_map: &[u8]) -> io::Result<()> {
         format: CatalogId(0),
         body: Body::Rows(Rows { tables: tables.into(), rows: [row].into(), ..Rows::default() }),
     };
-    let frame = weft_core::buffer::frame::encode(&Transaction { header, raw: raw.into() })
+    let frame = weft_core::capture::buffer::frame::encode(&Transaction { header, raw: raw.into() })
         .map_err(io::Error::other)?;
     // Mode 1: bytes as they are; no filter.
     write(corpus, "frame", name, &[&[1, 0][..], &frame].concat())?;
@@ -144,7 +146,7 @@ fn pulled(corpus: &Path, name: &str, table_map: &[u8]) -> io::Result<()> {
     )
 }
 
-fn version_of(table_map: &[u8], format: &Format) -> Option<weft_core::catalog::TableVersion> {
+fn version_of(table_map: &[u8], format: &Format) -> Option<weft_core::common::catalog::TableVersion> {
     TableMap::parse(table_map, format).ok()?.to_table_version(None).ok()
 }
 
@@ -173,10 +175,10 @@ fn encoded(corpus: &Path) -> io::Result<()> {
     let credit: Vec<u8> =
         credit.into_iter().collect::<Result<Vec<_>, _>>().map_err(io::Error::other)?.concat();
     write(corpus, "peer", "credit", &[&[3][..], &credit].concat())?;
-    write(corpus, "peer", "preamble", &weft_core::link::codec::preamble(PROTOCOL))?;
+    write(corpus, "peer", "preamble", &weft_core::transport::link::codec::preamble(PROTOCOL))?;
     let status = encode(&FromServer::Status("{}".repeat(99))).map_err(io::Error::other)?;
     let mut packed = vec![7];
-    Packer::new().pack(&status.repeat(3), &mut packed);
+    LinkCompressor::new().pack(&status.repeat(3), &mut packed);
     write(corpus, "peer", "packed", &packed)?;
     write(corpus, "peer", "opening", &opening(PROTOCOL, &[7; 32]))?;
     let refused = FromServer::Refused { reason: "another cluster".into(), retry: false };

@@ -1,11 +1,11 @@
 //! Fuzzes the checkpoint format of the ledger, with damaged input and with round trips.
 
-use weft_core::instance::InstanceId;
-use weft_core::key_hash::KeyHash;
-use weft_core::ledger::checkpoint::{HEAD_BYTES, Loader};
-use weft_core::ledger::{Ledger, LedgerView};
-use weft_core::time::Micros;
-use weft_core::version::Version;
+use weft_core::capture::ledger::checkpoint::{HEAD_BYTES, Loader};
+use weft_core::capture::ledger::{Ledger, LedgerView};
+use weft_core::common::instance::InstanceId;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::time::Micros;
+use weft_core::common::version::Version;
 
 /// Bytes from which an entry is made: key 16, time 7, origin 1.
 const ENTRY_BYTES: usize = 24;
@@ -13,7 +13,7 @@ const CRC_BYTES: usize = 4;
 
 pub fn run(data: &[u8]) {
     damaged(data);
-    comes_back(data);
+    round_trips(data);
 }
 
 fn sealed(part: &[u8]) -> Vec<u8> {
@@ -39,7 +39,7 @@ fn damaged(data: &[u8]) {
 }
 
 /// A ledger of the input's entries, as parts and back; and not back where a byte was changed.
-fn comes_back(data: &[u8]) {
+fn round_trips(data: &[u8]) {
     let mut ledger = Ledger::default();
     let entries = data.as_chunks::<ENTRY_BYTES>().0;
     for entry in entries {

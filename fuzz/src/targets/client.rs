@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use weft_core::flavour::Flavour;
-use weft_core::serve::request::{ClientCommand, Greeted};
-use weft_core::serve::statement::{ClientStatement, SourceValue};
-use weft_core::serve::terms::DumpTerms;
+use weft_core::common::flavour::Flavour;
+use weft_core::outputs::serve::options::DumpOptions;
+use weft_core::outputs::serve::request::{ClientCommand, HandshakeResponse};
+use weft_core::outputs::serve::statement::{ClientStatement, SourceValue};
 
 pub fn run(data: &[u8]) {
-    if let Ok(Greeted::Login(login)) = Greeted::parse(data) {
+    if let Ok(HandshakeResponse::Login(login)) = HandshakeResponse::parse(data) {
         assert!(login.proof.len() + login.schema.len() <= data.len() && !login.user.contains('\0'));
     }
     // A statement, a line feed, and the command behind it.
@@ -32,7 +32,7 @@ pub fn run(data: &[u8]) {
         Ok(ClientCommand::Dump(dump)) => {
             assert!(!dump.file.contains('\0'));
             for flavour in [Flavour::MariaDb, Flavour::MySql] {
-                let _ = DumpTerms::of(flavour, dump.clone(), &variables);
+                let _ = DumpOptions::of(flavour, dump.clone(), &variables);
             }
         }
         Ok(_) | Err(_) => {}

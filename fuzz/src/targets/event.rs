@@ -1,17 +1,19 @@
 //! Fuzzes every parser of single binlog events, with and without checksums.
 
-use weft_core::binlog::classify::classify;
-use weft_core::binlog::event::{EventHeader, EventType, HEADER_BYTES};
-use weft_core::binlog::format::{Checksum, Checksums, Format};
-use weft_core::binlog::group::{GtidEvent, Heartbeat, Rotate, annotation, parse_gtid_list, parse_xid};
-use weft_core::binlog::mysql_gtid::MySqlGtidEvent;
-use weft_core::binlog::query::Query;
-use weft_core::binlog::rows::RowsKind;
-use weft_core::binlog::rows::{RowsEvent, unpack};
-use weft_core::binlog::table_map::TableMap;
-use weft_core::binlog::write::row_event;
-use weft_core::binlog::write::row_event_flavour;
-use weft_core::flavour::Flavour;
+use weft_core::capture::binlog::classify::classify;
+use weft_core::capture::binlog::control_events::{
+    GtidEvent, Heartbeat, Rotate, annotation, parse_gtid_list, parse_xid,
+};
+use weft_core::capture::binlog::event::{EventHeader, EventType, HEADER_BYTES};
+use weft_core::capture::binlog::format::{Checksum, Checksums, Format};
+use weft_core::capture::binlog::mysql_gtid::MySqlGtidEvent;
+use weft_core::capture::binlog::query::Query;
+use weft_core::capture::binlog::rows::RowsKind;
+use weft_core::capture::binlog::rows::{RowsEvent, unpack};
+use weft_core::capture::binlog::table_map::TableMap;
+use weft_core::capture::binlog::write::row_event;
+use weft_core::capture::binlog::write::row_event_flavour;
+use weft_core::common::flavour::Flavour;
 
 use super::stream::formats;
 use crate::pack;

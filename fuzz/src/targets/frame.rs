@@ -3,12 +3,12 @@
 
 use arbitrary::Unstructured;
 use bytes::Bytes;
-use weft_core::buffer::frame::{decode, encode, peek, verify};
-use weft_core::buffer::row_filter::RowFilter;
-use weft_core::buffer::select::{Selection, select};
-use weft_core::link::outgoing::Outgoing;
-use weft_core::scn::Scn;
-use weft_core::transaction::Transaction;
+use weft_core::capture::buffer::frame::{decode, encode, peek, verify};
+use weft_core::capture::buffer::row_filter::RowFilter;
+use weft_core::capture::buffer::select::{Selection, select};
+use weft_core::common::scn::Scn;
+use weft_core::common::transaction::Transaction;
+use weft_core::transport::link::outgoing::OutgoingPull;
 
 use crate::{make, pack};
 
@@ -22,20 +22,20 @@ pub fn run(data: &[u8]) {
             Err(_) => return,
         }
     } else {
-        pack::mend_frame(u.take_rest().to_vec())
+        pack::with_valid_framing(u.take_rest().to_vec())
     };
     let frame = Bytes::from(frame);
     if let Ok(transaction) = decode(&frame) {
-        comes_back(&transaction);
+        round_trips(&transaction);
         selected(&transaction, &filter);
-        let mut outgoing = Outgoing::new(filter, Scn::ZERO);
+        let mut outgoing = OutgoingPull::new(filter, Scn::ZERO);
         if let Some(sent) = outgoing.pass(&frame).expect("a sound frame").frame {
             decode(&sent).expect("what goes out can be read");
         }
     }
 }
 
-fn comes_back(transaction: &Transaction) {
+fn round_trips(transaction: &Transaction) {
     let frame = Bytes::from(encode(transaction).expect("what was read can be written"));
     assert_eq!(decode(&frame).as_ref(), Ok(transaction));
 }
@@ -43,6 +43,6 @@ fn comes_back(transaction: &Transaction) {
 fn selected(transaction: &Transaction, filter: &RowFilter) {
     let Selection::Some(cut) = select(transaction, filter) else { return };
     assert!(cut.raw.len() <= transaction.raw.len(), "a part is longer than the whole");
-    comes_back(&cut);
+    round_trips(&cut);
     assert!(!matches!(select(&cut, filter), Selection::Some(_)), "what was wanted is wanted still");
 }

@@ -5,14 +5,14 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use arbitrary::{Result, Unstructured};
-use weft_core::gossip::exchange::{Exchange, Received};
-use weft_core::gossip::key::{GossipKey, KeyRing};
-use weft_core::gossip::packet::{Life, Packet, PacketKind};
-use weft_core::gossip::said::NodeAnnouncement;
+use weft_core::cluster::gossip::announcement::NodeAnnouncement;
+use weft_core::cluster::gossip::exchange::{DatagramExchange, Received};
+use weft_core::cluster::gossip::key::{GossipKey, KeyRing};
+use weft_core::cluster::gossip::packet::{IncarnationId, Packet, PacketKind};
 
 pub fn run(data: &[u8]) {
     let keys = KeyRing { own: GossipKey::from_cluster("shop"), others: Vec::new() };
-    let mut node = Exchange::new(Life(1));
+    let mut node = DatagramExchange::new(IncarnationId(1));
     let from = SocketAddr::from(([10, 0, 0, 1], 7400));
     let _ = node.receive(Duration::ZERO, &keys, from, data);
     let mut u = Unstructured::new(data);
@@ -34,9 +34,10 @@ fn sealed(u: &mut Unstructured, keys: &KeyRing) -> Result<Vec<u8>> {
     if u.is_empty() {
         return Err(arbitrary::Error::NotEnoughData);
     }
-    let kind = *u.choose(&[PacketKind::Part, PacketKind::Part, PacketKind::Knock, PacketKind::Welcome])?;
+    let kind = *u.choose(&[PacketKind::Part, PacketKind::Part, PacketKind::Probe, PacketKind::ProbeReply])?;
     let [from, to, number, part, parts, length]: [u8; 6] = u.arbitrary()?;
     let body = u.bytes(usize::from(length).min(u.len()))?;
-    let (from, to, number) = (Life(u64::from(from)), Life(u64::from(to)), u64::from(number));
+    let (from, to, number) =
+        (IncarnationId(u64::from(from)), IncarnationId(u64::from(to)), u64::from(number));
     Ok(Packet { kind, from, to, number, part, parts, body }.seal(keys))
 }

@@ -1,6 +1,6 @@
 //! Fuzzes the parsers of GTIDs, both as text and in the server's binary encoding.
 
-use weft_core::gtid::{GtidPosition, GtidSet};
+use weft_core::common::gtid::{GtidPosition, GtidSet};
 
 pub fn run(data: &[u8]) {
     if let Ok(set) = GtidSet::decode(data) {

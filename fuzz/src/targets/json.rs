@@ -1,6 +1,6 @@
 //! Fuzzes the decoder of MySQL's binary JSON, whose output must be valid JSON.
 
-use weft_core::binlog::json;
+use weft_core::capture::binlog::json;
 
 pub fn run(data: &[u8]) {
     if let Ok(text) = json::text(data) {

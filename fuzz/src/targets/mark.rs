@@ -1,8 +1,8 @@
 //! Fuzzes the body of a `weft.mark` row, which capture must decode whoever wrote it.
 
 use arbitrary::Unstructured;
-use weft_core::formats::Formats;
-use weft_core::mark::Mark;
+use weft_core::capture::mark::Mark;
+use weft_core::common::formats::Formats;
 
 use crate::make;
 

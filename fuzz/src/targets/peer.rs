@@ -5,20 +5,22 @@ use std::sync::Arc;
 
 use arbitrary::Unstructured;
 use bytes::Bytes;
-use weft_core::binlog::format::Format;
-use weft_core::binlog::key_image::KeyImage;
-use weft_core::binlog::rows::RowsKind;
-use weft_core::binlog::write::ReplayBuilder;
-use weft_core::buffer::frame::split_first;
-use weft_core::delivery::Delivery;
-use weft_core::flavour::Flavour;
-use weft_core::link::codec::{CodecError, Decoder, Encoder, PREAMBLE_BYTES, encode, preamble, read_preamble};
-use weft_core::link::handshake::{Own, accept};
-use weft_core::link::incoming::{Incoming, IncomingError};
-use weft_core::link::message::{FromClient, FromServer, Hello, MESSAGE_BYTES_MAX};
-use weft_core::link::pack::{Packer, Unpacker};
-use weft_core::link::proof::{ANSWER_BYTES, Caller, Challenge, ClusterToken, INTRODUCTION_BYTES};
-use weft_core::transaction::RowKind;
+use weft_core::capture::binlog::format::Format;
+use weft_core::capture::binlog::key_image::KeyImage;
+use weft_core::capture::binlog::rows::RowsKind;
+use weft_core::capture::binlog::write::ReplayBuilder;
+use weft_core::capture::buffer::frame::split_first;
+use weft_core::common::flavour::Flavour;
+use weft_core::common::transaction::RowKind;
+use weft_core::transport::delivery::Delivery;
+use weft_core::transport::link::codec::{
+    CodecError, Decoder, Encoder, PREAMBLE_BYTES, encode, preamble, read_preamble,
+};
+use weft_core::transport::link::compression::{LinkCompressor, LinkDecompressor};
+use weft_core::transport::link::handshake::{LocalIdentity, accept};
+use weft_core::transport::link::incoming::{IncomingError, IncomingPull};
+use weft_core::transport::link::message::{FromClient, FromServer, Hello, MESSAGE_BYTES_MAX};
+use weft_core::transport::link::proof::{ANSWER_BYTES, Caller, Challenge, ClusterToken, INTRODUCTION_BYTES};
 
 use super::rows;
 use crate::pack;
@@ -64,7 +66,7 @@ pub fn run(data: &[u8]) {
     let Some((&piece, data)) = data.split_first() else { return };
     let piece = usize::from(piece);
     for hello in messages!(Hello, data, piece) {
-        let _ = accept(&hello, &Own::new("shop", "sh-1"));
+        let _ = accept(&hello, &LocalIdentity::new("shop", "sh-1"));
     }
     messages!(FromClient, data, piece);
     let heard = messages!(FromServer, data, piece);
@@ -74,7 +76,7 @@ pub fn run(data: &[u8]) {
     proof(data);
     let mut u = Unstructured::new(data);
     if let Ok(transaction) = crate::make::transaction(&mut u) {
-        let frame = weft_core::buffer::frame::encode(&transaction).expect("a sound transaction");
+        let frame = weft_core::capture::buffer::frame::encode(&transaction).expect("a sound transaction");
         let bytes = encode(&FromServer::Frames(frame)).expect("short enough");
         messages!(FromServer, bytes, piece);
     }
@@ -84,7 +86,7 @@ pub fn run(data: &[u8]) {
 fn packed(data: &[u8], piece: usize) {
     const MESSAGE_BYTES: u32 = 64 << 10;
     let read = |piece: usize| {
-        let (mut unpacker, mut decoder) = (Unpacker::new(), Decoder::new(MESSAGE_BYTES));
+        let (mut unpacker, mut decoder) = (LinkDecompressor::new(), Decoder::new(MESSAGE_BYTES));
         let (mut count, mut last) = (0, None);
         for mut part in data.chunks(piece.max(1)) {
             while let Some(message) = unpacker.feed::<FromServer>(&mut decoder, &mut part)? {
@@ -104,9 +106,9 @@ fn packed_again(messages: &[FromServer]) {
     for message in messages {
         encoder.encode_into(message, &mut plain).expect("what was read can be sent");
     }
-    Packer::new().pack(&plain, &mut packed);
+    LinkCompressor::new().pack(&plain, &mut packed);
     let (mut unpacker, mut decoder, mut packed) =
-        (Unpacker::new(), Decoder::new(MESSAGE_BYTES_MAX), &packed[..]);
+        (LinkDecompressor::new(), Decoder::new(MESSAGE_BYTES_MAX), &packed[..]);
     for message in messages {
         assert_eq!(unpacker.feed(&mut decoder, &mut packed).as_ref(), Ok(&Some(message.clone())));
     }
@@ -130,7 +132,7 @@ fn proof(data: &[u8]) {
 
 /// What a channel does with the messages of its source.
 fn pull(messages: Vec<FromServer>) {
-    let mut incoming = Incoming::new(None);
+    let mut incoming = IncomingPull::new(None);
     for message in messages {
         let before = incoming.position();
         let done: Result<(), IncomingError> = match message {
@@ -139,7 +141,7 @@ fn pull(messages: Vec<FromServer>) {
             FromServer::Frames(frame) => {
                 let mut frames = Bytes::from(frame.clone());
                 while let Ok(Some(_)) = split_first(&mut frames) {}
-                let frame = Bytes::from(pack::mend_frame(frame));
+                let frame = Bytes::from(pack::with_valid_framing(frame));
                 incoming.frame(frame).map(|delivery| delivered(&delivery))
             }
             FromServer::Progress { scn, .. } => incoming.progress(scn),

@@ -1,11 +1,11 @@
 //! Fuzzes the decoding of row images with columns of every type, and the SQL literals of their values.
 
 use arbitrary::Unstructured;
-use weft_core::binlog::image::{Values, image_len};
-use weft_core::binlog::value::Value;
-use weft_core::catalog::{Column, TableVersion};
-use weft_core::key::TableKeys;
-use weft_core::sink::literal::write_literal;
+use weft_core::apply::applier::literal::write_literal;
+use weft_core::capture::binlog::image::{Values, image_len};
+use weft_core::capture::binlog::value::Value;
+use weft_core::capture::key::TableKeys;
+use weft_core::common::catalog::{Column, TableVersion};
 
 use crate::make;
 

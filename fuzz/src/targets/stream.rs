@@ -4,21 +4,21 @@
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use weft_core::binlog::assembler::{AssembleError, Assembled, Assembler, AssemblerConfig};
-use weft_core::binlog::event::{EventHeader, EventType, HEADER_BYTES};
-use weft_core::binlog::format::Format;
-use weft_core::binlog::query::Query;
-use weft_core::binlog::rows::{RowsEvent, unpacked_type};
-use weft_core::binlog::table_map::TableMap;
-use weft_core::binlog::write::ReplayBuilder;
-use weft_core::buffer::frame;
-use weft_core::catalog::CatalogId;
-use weft_core::instance::InstanceId;
-use weft_core::ledger::Ledger;
-use weft_core::scn::Scn;
-use weft_core::stamp::{Resolved, Scanner, stamp};
-use weft_core::time::Micros;
-use weft_core::transaction::{Body, Transaction, TransactionHeader};
+use weft_core::capture::binlog::assembler::{AssembleError, Assembled, Assembler, AssemblerConfig};
+use weft_core::capture::binlog::event::{EventHeader, EventType, HEADER_BYTES};
+use weft_core::capture::binlog::format::Format;
+use weft_core::capture::binlog::query::Query;
+use weft_core::capture::binlog::rows::{RowsEvent, unpacked_type};
+use weft_core::capture::binlog::table_map::TableMap;
+use weft_core::capture::binlog::write::ReplayBuilder;
+use weft_core::capture::buffer::frame;
+use weft_core::capture::ledger::Ledger;
+use weft_core::capture::stamp::{Resolved, Scanner, stamp};
+use weft_core::common::catalog::CatalogId;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{Body, Transaction, TransactionHeader};
 
 use super::rows;
 use crate::pack;

@@ -1,4 +1,4 @@
-//! Reads and caches the target's [cascading foreign keys](weft_core::cascade).
+//! Reads and caches the target's [cascading foreign keys](weft_core::transport::cascade).
 //!
 //! A direction schedules its changes by these keys, so they stay fixed from one recovery to the next. If they
 //! change, the direction restarts.
@@ -8,24 +8,24 @@ use std::time::Duration;
 
 use mysql_async::Error;
 use tokio::time::{Instant, timeout};
-use weft_actors::board::Board;
 use weft_actors::ports::TargetError;
-use weft_core::cascade::{CascadeGraph, CascadeKey};
-use weft_core::instance::InstanceId;
-use weft_core::ledger::answers::room_mark;
-use weft_core::stop::{StopCode, StopKind};
-use weft_core::tables::{NameCase, TableName};
-use weft_core::unverified::{Doubt, DoubtCause};
+use weft_actors::shared_cell::SharedCell;
+use weft_core::capture::ledger::compensations::room_mark;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::stop::{StopCode, StopKind};
+use weft_core::common::tables::{NameCase, TableName};
+use weft_core::common::unverified::{Doubt, DoubtCause};
+use weft_core::transport::cascade::{CascadeGraph, CascadeKey};
 
 use super::errors::StepFailure;
 use super::shape::Shape;
-use super::working::watched;
+use super::watchdog::watched;
 use super::{TargetOptions, orphan_log};
 use crate::cascades;
 use crate::conn::Conn;
 use crate::connect::{SessionRole, connect};
 use crate::heartbeat::log_mark_on;
-use crate::names::name_case;
+use crate::table_name_case::name_case;
 
 /// A stopped direction recovers every few seconds, so the keys are cached for this multiple of the time that
 /// reading them took.
@@ -36,7 +36,7 @@ const HEARD_WITHIN: Duration = Duration::from_secs(5);
 
 /// Shared by a target and its sessions.
 #[derive(Debug, Clone, Default)]
-pub(super) struct KnownCascades(Board<KeyScan>);
+pub(super) struct CascadeKeyCache(SharedCell<KeyScan>);
 
 #[derive(Debug, Clone, Default)]
 struct KeyScan {
@@ -47,7 +47,7 @@ struct KeyScan {
     kept_until: Option<Instant>,
 }
 
-impl KnownCascades {
+impl CascadeKeyCache {
     pub(super) fn graph(&self) -> Arc<CascadeGraph> {
         self.0.update(|scan| Arc::clone(&scan.graph))
     }
@@ -157,7 +157,7 @@ async fn prepare(conn: &mut Conn, options: &TargetOptions, graph: &CascadeGraph)
     // The previous release refused unlogged cascades, so starting at once cannot stop one of its channels.
     let are_needed = graph.has_actions() && !cascades::are_logged(conn).await?;
     let may_begin = are_needed || options.upgrade.all_read_notes();
-    let has_begun = orphan_log::is_kept(conn).await?;
+    let has_begun = orphan_log::has_begun_corrections(conn).await?;
     if !(has_begun || may_begin) || !conn.takes_writes().await? {
         return Ok(has_begun || are_needed);
     }

@@ -5,27 +5,31 @@
 //! events would be applied in that column order. A second session avoids this.
 
 use weft_actors::ports::TargetError;
-use weft_core::flavour::Flavour;
+use weft_core::common::flavour::Flavour;
 
 use super::TargetOptions;
-use super::ahead::Ahead;
+use super::deferred::DeferredStatements;
 use super::errors::StepFailure;
 use super::recover::server_id;
 use crate::conn::Conn;
 use crate::connect::{SessionRole, connect};
 
 /// A transaction's session, and another one once that is needed.
-pub(super) struct Dictionary<'a> {
+pub(super) struct DictionarySession<'a> {
     own: &'a mut Conn,
     options: &'a TargetOptions,
     is_behind: bool,
     beside: Option<Conn>,
 }
 
-impl<'a> Dictionary<'a> {
-    pub(super) fn of(own: &'a mut Conn, ahead: &Ahead, options: &'a TargetOptions) -> Dictionary<'a> {
-        let is_behind = ahead.keeps_snapshot() && own.dialect().flavour() == Flavour::MySql;
-        Dictionary { own, options, is_behind, beside: None }
+impl<'a> DictionarySession<'a> {
+    pub(super) fn of(
+        own: &'a mut Conn,
+        deferred: &DeferredStatements,
+        options: &'a TargetOptions,
+    ) -> DictionarySession<'a> {
+        let is_behind = deferred.keeps_snapshot() && own.dialect().flavour() == Flavour::MySql;
+        DictionarySession { own, options, is_behind, beside: None }
     }
 
     /// A session that sees tables as they are now. It must lock none: an `ALTER` may be waiting for the transaction.

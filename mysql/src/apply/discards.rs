@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use mysql_async::Value as Sql;
 use weft_actors::ports::TargetError;
-use weft_core::delivery::Delivery;
-use weft_core::filter::referee::Row;
-use weft_core::transaction::{RowKind, RowStamp};
+use weft_core::common::transaction::{RowKind, RowStamp};
+use weft_core::transport::delivery::Delivery;
+use weft_core::transport::filter::resolver::Row;
 
-use super::working::watched;
+use super::watchdog::watched;
 use super::{TargetOptions, json, recover, values};
-use crate::ask::Ask;
+use crate::checked_query::CheckedQuery;
 use crate::connect::{SessionRole, connect};
 
 /// The verdict of such a row. Its `row_key` is a JSON object, from which no release can write the row again.

@@ -10,11 +10,11 @@
 
 use std::fmt::Display;
 
-use weft_core::catalog::TableVersion;
-use weft_core::key_hash::KeyHash;
-use weft_core::sink::step::Outcome;
-use weft_core::stop::{Reason, Stop, StopCode, StopKind};
-use weft_core::tables::TableName;
+use weft_core::apply::applier::step::Outcome;
+use weft_core::common::catalog::TableVersion;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::stop::{Reason, Stop, StopCode, StopKind};
+use weft_core::common::tables::TableName;
 
 use crate::connect::is_connection_lost;
 

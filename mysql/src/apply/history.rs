@@ -4,32 +4,32 @@
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use weft_actors::binlog::when::{committed_by, name_lingers_until};
+use weft_actors::binlog::buffer_search::{committed_by, name_lingers_until};
 use weft_actors::ports::EventBuffer;
-use weft_core::binlog::format::Format;
-use weft_core::binlog::query::{Query, leading};
-use weft_core::binlog::settings::SessionSettings;
-use weft_core::buffer::frame;
-use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem, Column};
-use weft_core::ddl::added::default_as_added;
-use weft_core::ddl::lineage::{Lineage, Lineages, NAME_LINGERS_US};
-use weft_core::ddl::tools::HelperTables;
-use weft_core::moment::Moment;
-use weft_core::scn::Scn;
-use weft_core::sink::column_default::ColumnDefault;
-use weft_core::tables::{NameCase, TableName};
-use weft_core::time::Micros;
+use weft_core::apply::applier::column_default::ColumnDefault;
+use weft_core::capture::binlog::format::Format;
+use weft_core::capture::binlog::query::{Query, leading};
+use weft_core::capture::binlog::settings::SessionSettings;
+use weft_core::capture::buffer::frame;
+use weft_core::capture::ddl::added_default::default_as_added;
+use weft_core::capture::ddl::lineage::{Lineage, Lineages, NAME_LINGERS_US};
+use weft_core::capture::ddl::online_tools::HelperTables;
+use weft_core::common::catalog::{CatalogEntry, CatalogId, CatalogItem, Column};
+use weft_core::common::moment::Moment;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::{NameCase, TableName};
+use weft_core::common::time::Micros;
 
-use super::filling;
+use super::added_column;
 
 /// The schema history in the target's event buffer. It is empty if the target is not captured.
 #[derive(Clone, Default)]
-pub struct TargetHistory(Option<Arc<dyn EventBuffer>>, Arc<Mutex<WorkedOut>>);
+pub struct TargetHistory(Option<Arc<dyn EventBuffer>>, Arc<Mutex<DerivedFacts>>);
 
 /// Facts derived from the history. Every batch needs them, so they are recomputed only when the history has
 /// grown.
 #[derive(Default)]
-struct WorkedOut {
+struct DerivedFacts {
     /// The newest history entry that these facts include.
     by: Option<Arc<CatalogEntry>>,
     /// The tables that have triggers of pt-online-schema-change, in lower case.
@@ -52,14 +52,14 @@ impl TargetHistory {
         self.0.is_some()
     }
 
-    fn worked_out(&self) -> Option<MutexGuard<'_, WorkedOut>> {
+    fn derived_facts(&self) -> Option<MutexGuard<'_, DerivedFacts>> {
         let buffer = self.0.as_deref()?;
         let mut known = self.1.lock().unwrap_or_else(PoisonError::into_inner);
         // The node may have replaced its history with another node's.
         let is_there =
             |by: &Arc<CatalogEntry>| buffer.catalog_entry(by.id).is_some_and(|entry| Arc::ptr_eq(&entry, by));
         if !known.by.as_ref().is_some_and(is_there) {
-            *known = WorkedOut::default();
+            *known = DerivedFacts::default();
         }
         let next = known.by.as_ref().map_or(0, |by| by.id.0 + 1);
         if buffer.catalog_entry(CatalogId(next)).is_some() {
@@ -75,13 +75,13 @@ impl TargetHistory {
 
     /// Whether pt-online-schema-change learns of the table's changes by triggers, which replayed rows do not fire.
     pub(super) fn is_followed_by_triggers(&self, table: &TableName) -> bool {
-        self.worked_out().is_some_and(|known| {
+        self.derived_facts().is_some_and(|known| {
             !known.triggered.is_empty() && known.triggered.contains(&NameCase::Ignored.name(table.clone()))
         })
     }
 
     pub(super) fn lineage(&self, table: &TableName) -> Arc<Lineage> {
-        self.worked_out().map(|known| known.lineages.of(table)).unwrap_or_default()
+        self.derived_facts().map(|known| known.lineages.of(table)).unwrap_or_default()
     }
 
     /// See [`name_lingers_until`].
@@ -94,7 +94,7 @@ impl TargetHistory {
     pub(super) fn filling(&self, table: &TableName, column: &Column, is_replicated: bool) -> Option<String> {
         let buffer = self.0.as_deref()?;
         let (scn, filling) = self.lineage(table).filling(&column.name)?;
-        filling::literal(column, filling, is_replicated, || settings_at(buffer, scn))
+        added_column::literal(column, filling, is_replicated, || settings_at(buffer, scn))
     }
 
     /// Like [`Self::filling`], in a form that values can be compared with.

@@ -9,22 +9,24 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_actors::ports::holding::{HoldingTarget, StatementSession};
 use weft_actors::ports::{Target, TargetError};
-use weft_core::catalog::TableVersion;
-use weft_core::ddl::origin::StatementId;
-use weft_core::delivery::Delivery;
-use weft_core::hold::line::{LineId, LineOrder};
-use weft_core::hold::regroup::Regroup;
-use weft_core::hold::ties::ForeignKeyGraph;
-use weft_core::scn::Scn;
-use weft_core::tables::{NameCase, TableName};
-use weft_core::time::Micros;
+use weft_core::apply::hold::queue::{QueueId, QueueOrder};
+use weft_core::apply::hold::regroup::Regroup;
+use weft_core::apply::hold::ties::ForeignKeyGraph;
+use weft_core::capture::ddl::origin::StatementId;
+use weft_core::common::catalog::TableVersion;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::{NameCase, TableName};
+use weft_core::common::time::Micros;
+use weft_core::transport::delivery::Delivery;
 
-use super::{ServerTarget, discards, lines, links, present, statements, taken};
+use super::{
+    ServerTarget, ddl_session, discards, foreign_key_graph, held_queues, removed_data, table_queries,
+};
 
 impl HoldingTarget for ServerTarget {
-    fn side(&self, line: LineId) -> Arc<dyn Target> {
+    fn held_queue(&self, line: QueueId) -> Arc<dyn Target> {
         Arc::new(ServerTarget::among(
-            self.options().of_line(Some(line)),
+            self.options().for_queue(Some(line)),
             self.servers.clone(),
             !self.finds_primary,
         ))
@@ -34,7 +36,7 @@ impl HoldingTarget for ServerTarget {
         async move {
             // A held-table queue may have run DDL.
             self.cascades.expire();
-            if let Some(epoch) = lines::regroup(&*self.at_primary().await?, regroup).await? {
+            if let Some(epoch) = held_queues::regroup(&*self.at_primary().await?, regroup).await? {
                 self.raised.store(epoch.0, Ordering::Relaxed);
             }
             Ok(())
@@ -44,11 +46,11 @@ impl HoldingTarget for ServerTarget {
 
     fn add_order<'a>(
         &'a self,
-        line: LineId,
-        order: &'a LineOrder,
+        line: QueueId,
+        order: &'a QueueOrder,
         skips: Option<(Scn, &'a str)>,
     ) -> BoxFuture<'a, Result<(), TargetError>> {
-        async move { lines::add_order(&*self.at_primary().await?, (line, order), skips).await }.boxed()
+        async move { held_queues::add_order(&*self.at_primary().await?, (line, order), skips).await }.boxed()
     }
 
     fn record_discards<'a>(
@@ -59,7 +61,7 @@ impl HoldingTarget for ServerTarget {
     }
 
     fn foreign_keys(&self, schemas: BTreeSet<String>) -> BoxFuture<'_, Result<ForeignKeyGraph, TargetError>> {
-        async move { links::read(&*self.at_primary().await?, schemas).await }.boxed()
+        async move { foreign_key_graph::read(&*self.at_primary().await?, schemas).await }.boxed()
     }
 
     fn count<'a>(
@@ -67,26 +69,26 @@ impl HoldingTarget for ServerTarget {
         table: &'a TableName,
         most: u64,
     ) -> BoxFuture<'a, Result<Option<u64>, TargetError>> {
-        async move { taken::count(&*self.at_primary().await?, table, most).await }.boxed()
+        async move { removed_data::count(&*self.at_primary().await?, table, most).await }.boxed()
     }
 
     fn definition<'a>(
         &'a self,
         table: &'a TableName,
     ) -> BoxFuture<'a, Result<Option<TableVersion>, TargetError>> {
-        async move { present::definition(&*self.at_primary().await?, table).await }.boxed()
+        async move { table_queries::definition(&*self.at_primary().await?, table).await }.boxed()
     }
 
     fn lacks_primary_key<'a>(&'a self, table: &'a TableName) -> BoxFuture<'a, Result<bool, TargetError>> {
-        async move { present::lacks_primary_key(&*self.at_primary().await?, table).await }.boxed()
+        async move { table_queries::lacks_primary_key(&*self.at_primary().await?, table).await }.boxed()
     }
 
     fn name_case(&self) -> BoxFuture<'_, Result<NameCase, TargetError>> {
-        async move { present::name_case(&*self.at_primary().await?).await }.boxed()
+        async move { table_queries::name_case(&*self.at_primary().await?).await }.boxed()
     }
 
     fn accounted(&self, ids: Vec<StatementId>) -> BoxFuture<'_, Result<BTreeSet<StatementId>, TargetError>> {
-        async move { present::accounted(&*self.at_primary().await?, &ids).await }.boxed()
+        async move { table_queries::accounted(&*self.at_primary().await?, &ids).await }.boxed()
     }
 
     fn is_created_since<'a>(
@@ -94,7 +96,7 @@ impl HoldingTarget for ServerTarget {
         table: &'a TableName,
         since: Micros,
     ) -> BoxFuture<'a, Result<Option<bool>, TargetError>> {
-        async move { present::is_created_since(&*self.at_primary().await?, table, since).await }.boxed()
+        async move { table_queries::is_created_since(&*self.at_primary().await?, table, since).await }.boxed()
     }
 
     fn statements<'a>(
@@ -102,7 +104,7 @@ impl HoldingTarget for ServerTarget {
         table: &'a TableName,
     ) -> BoxFuture<'a, Result<Option<Box<dyn StatementSession>>, TargetError>> {
         async move {
-            let session = statements::open(self.at_primary().await?, table).await?;
+            let session = ddl_session::open(self.at_primary().await?, table).await?;
             Ok(session.map(|session| Box::new(session) as Box<dyn StatementSession>))
         }
         .boxed()

@@ -1,14 +1,14 @@
 //! Encodes rows as JSON objects for the conflict log. The text is the same whether the server prints a stored
 //! row or Weft decodes a row image.
 
-use weft_core::binlog::value::Value;
-use weft_core::catalog::{Column, TableVersion};
-use weft_core::filter::referee::Row;
-use weft_core::sink::fit::ColumnFit;
-use weft_core::sink::merge::is_exact_number;
-use weft_core::sink::printed::text;
-use weft_core::tables::quote;
-use weft_core::verify::from_hex;
+use weft_core::apply::applier::fit::ColumnFit;
+use weft_core::apply::applier::merge::is_exact_number;
+use weft_core::apply::applier::printed::text;
+use weft_core::apply::verify::from_hex;
+use weft_core::capture::binlog::value::Value;
+use weft_core::common::catalog::{Column, TableVersion};
+use weft_core::common::tables::quote;
+use weft_core::transport::filter::resolver::Row;
 
 use super::shape::Shape;
 use super::sql::{bytes_literal, text_literal};

@@ -1,24 +1,24 @@
 //! Matches the columns of a source table to the target's by name, and converts each value to an SQL literal
 //! for the target's column. This is used when rows are written as SQL rather than as row events.
 
-use weft_core::binlog::value::Value;
-use weft_core::catalog::{Column, TableVersion, is_same_column};
-use weft_core::ddl::column_history::{is_dispensable, keeps_former_key};
-use weft_core::key::PRIMARY;
-use weft_core::sink::fit::{ColumnFit, Unfit};
-use weft_core::stop::StopCode;
-use weft_core::tables::{TableName, quote};
-use weft_core::time::Micros;
+use weft_core::apply::applier::fit::{ColumnFit, Unfit};
+use weft_core::capture::binlog::value::Value;
+use weft_core::capture::ddl::column_history::{is_dispensable, keeps_former_key};
+use weft_core::capture::key::PRIMARY;
+use weft_core::common::catalog::{Column, TableVersion, is_same_column};
+use weft_core::common::stop::StopCode;
+use weft_core::common::tables::{TableName, quote};
+use weft_core::common::time::Micros;
 
-use super::absent::Absent;
 use super::errors::StepFailure;
+use super::missing_column::MissingColumn;
 use super::shape::Shape;
 use super::sql::KeyColumn;
 use super::{TargetOptions, values};
 
 /// Advice for a primary key that differs. Row versions are stored by key hash, so those under one key do not
 /// apply under another.
-pub(super) const KEY_OF_ITS_TIME: &str = "If the key has changed at the source since these rows were \
+pub(super) const KEY_CHANGE_ADVICE: &str = "If the key has changed at the source since these rows were \
                                           written, keep the old key only until they have arrived. If two \
                                           sites wrote while their keys differed, run weft repair for the \
                                           table";
@@ -35,13 +35,13 @@ pub(super) struct Mapping<'a> {
     pub columns: Vec<String>,
     /// For each written column, its index in the row image and the conversion to the target's type.
     written: Vec<(usize, ColumnFit)>,
-    absent: Vec<Absent>,
+    absent: Vec<MissingColumn>,
     /// The source omits generated columns from some row images, so NULL in them may mean that the value is
     /// missing.
     pub leaves_generated_out: bool,
     /// The indexes of the target's writable columns that the source lacks.
-    pub only_there: Vec<usize>,
-    /// Those columns of `only_there` that the source is about to get, with the value that its existing rows
+    pub target_only: Vec<usize>,
+    /// Those columns of `target_only` that the source is about to get, with the value that its existing rows
     /// will have.
     pub filled: Vec<(String, String)>,
 }
@@ -67,7 +67,7 @@ impl<'a> Mapping<'a> {
             written: Vec::new(),
             absent: Vec::new(),
             leaves_generated_out: false,
-            only_there: Vec::new(),
+            target_only: Vec::new(),
             filled: Vec::new(),
         };
         let mut met = vec![false; shape.table.columns.len()];
@@ -80,14 +80,14 @@ impl<'a> Mapping<'a> {
                 None if is_dispensable(column) => {}
                 None => {
                     let dropped = options.history.has_dropped(&shape.table.name, &column.name, written);
-                    mapping.absent.push(Absent::new(source, at, dropped, shape));
+                    mapping.absent.push(MissingColumn::new(source, at, dropped, shape));
                 }
             }
         }
         let may_be_written = |at: &usize| !met[*at] && !shape.table.columns[*at].generated;
-        mapping.only_there = (0..met.len()).filter(may_be_written).collect();
+        mapping.target_only = (0..met.len()).filter(may_be_written).collect();
         if options.by_version {
-            let columns = mapping.only_there.iter().map(|at| &shape.table.columns[*at]);
+            let columns = mapping.target_only.iter().map(|at| &shape.table.columns[*at]);
             let filled = |column: &Column| {
                 Some((
                     column.name.clone(),
@@ -147,7 +147,9 @@ impl<'a> Mapping<'a> {
             let mut text = String::new();
             match fit.write(&mut text, &values[*at], column) {
                 Ok(()) => Ok(text),
-                Err(Unfit::Bent(cause)) => Err(self.would_bend(name, column, &values[*at], &cause)),
+                Err(Unfit::Altered(cause)) => {
+                    Err(self.value_does_not_fit(name, column, &values[*at], &cause))
+                }
                 Err(Unfit::NoLiteral(error)) => Err(values::no_literal(self.options, self.source, &error)),
             }
         };
@@ -160,7 +162,7 @@ impl<'a> Mapping<'a> {
     /// A value must wait until the target has its column.
     pub(super) fn leave_out(&self, values: &[Value<'_>]) -> Result<u64, StepFailure> {
         let mut dropped = 0;
-        for absent in self.absent.iter().filter(|absent| absent.says_something(values)) {
+        for absent in self.absent.iter().filter(|absent| absent.may_lose_value(values)) {
             if !absent.dropped {
                 return Err(absent.failure(self.options, &self.source.name, values));
             }
@@ -180,8 +182,8 @@ impl<'a> Mapping<'a> {
         if values == self.columns.len() + self.filled.len() {
             return self.all_columns();
         }
-        let only_there = self.only_there.iter().map(|at| &self.target.columns[*at].name);
-        self.columns.iter().chain(only_there).cloned().collect()
+        let target_only = self.target_only.iter().map(|at| &self.target.columns[*at].name);
+        self.columns.iter().chain(target_only).cloned().collect()
     }
 
     /// Whether a change of the source's changes none of the columns that the target has.
@@ -198,7 +200,7 @@ impl<'a> Mapping<'a> {
         )))
     }
 
-    fn would_bend(&self, name: &str, column: &Column, value: &Value<'_>, cause: &str) -> StepFailure {
+    fn value_does_not_fit(&self, name: &str, column: &Column, value: &Value<'_>, cause: &str) -> StepFailure {
         let wanted = match &column.column_type {
             Some(column_type) if *value == Value::Null => {
                 format!("to {column_type} NULL, as the source had it then")
@@ -250,7 +252,7 @@ pub(super) fn another_key(options: &TargetOptions, source: &TableVersion, shape:
     let columns = source.primary_key.iter().map(|at| quote(&source.columns[usize::from(*at)].name));
     let reason = StopCode::KeyDiffers.because(format!(
         "the primary key of {} at {} differs from the source's. Run this on that server: ALTER TABLE {} \
-         {drop}ADD PRIMARY KEY ({}); Weft then continues automatically. {KEY_OF_ITS_TIME}",
+         {drop}ADD PRIMARY KEY ({}); Weft then continues automatically. {KEY_CHANGE_ADVICE}",
         source.name,
         options.place(),
         source.name.quoted(),

@@ -2,21 +2,21 @@
 //! Also reads the direction's list of held-table queues.
 
 use weft_actors::ports::TargetError;
-use weft_core::hold::line::{LineId, SideLine, SideLines};
-use weft_core::hold::regroup::LineMarks;
-use weft_core::mark::{Epoch, Mark};
-use weft_core::stop::{Reason, StopCode};
-use weft_core::time::Micros;
+use weft_core::apply::hold::queue::{HeldQueue, HeldQueues, QueueId};
+use weft_core::apply::hold::regroup::QueueMarks;
+use weft_core::capture::mark::{Epoch, Mark};
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::common::time::Micros;
 
 use super::TargetOptions;
-use crate::ask::Ask;
+use crate::checked_query::CheckedQuery;
 use crate::conn::Conn;
 
 /// The shard number of a row without a body, which exists while the direction has held-table queues.
 ///
 /// `weft.line` is read only if this row exists. If the queues are then missing from that table, the direction stops instead
 /// of continuing without the held changes. Release e7a59f37 relies on the row in the same way.
-pub const LINES_GUARD: u16 = u16::MAX;
+pub const HELD_QUEUES_GUARD: u16 = u16::MAX;
 
 fn failed(options: &TargetOptions, error: &mysql_async::Error) -> TargetError {
     options.failure(error, "taking over the direction").into()
@@ -37,22 +37,22 @@ pub(super) async fn read(
         .exec(select, (options.marks(), &options.source))
         .await
         .map_err(|error| failed(options, &error))?;
-    rows.retain(|(shard, ..)| *shard < LINES_GUARD);
+    rows.retain(|(shard, ..)| *shard < HELD_QUEUES_GUARD);
     Ok(rows)
 }
 
 /// Reads the marks, and locks them until the transaction ends.
-pub(super) async fn lock(conn: &mut Conn, options: &TargetOptions) -> Result<LineMarks, TargetError> {
+pub(super) async fn lock(conn: &mut Conn, options: &TargetOptions) -> Result<QueueMarks, TargetError> {
     decoded(options, &read(conn, options, "FOR UPDATE").await?)
 }
 
 pub(super) fn decoded(
     options: &TargetOptions,
     rows: &[(u16, u64, Vec<u8>)],
-) -> Result<LineMarks, TargetError> {
+) -> Result<QueueMarks, TargetError> {
     let marks = rows.iter().map(|(shard, _, body)| Ok((*shard, decode(options, *shard, body)?)));
     let epoch = Epoch(rows.iter().map(|(_, epoch, _)| *epoch).max().unwrap_or(0));
-    Ok(LineMarks { epoch, marks: marks.collect::<Result<_, TargetError>>()? })
+    Ok(QueueMarks { epoch, marks: marks.collect::<Result<_, TargetError>>()? })
 }
 
 /// Decodes a stored mark without its lists of rows, because it is written again in a transaction that changes
@@ -101,21 +101,22 @@ pub(super) async fn lines(
     conn: &mut Conn,
     options: &TargetOptions,
     locking: &str,
-) -> Result<SideLines, TargetError> {
+) -> Result<HeldQueues, TargetError> {
     let of = (&options.channel, &options.source);
-    let guard = format!("SELECT 1 FROM weft.mark WHERE channel = ? AND source = ? AND shard = {LINES_GUARD}");
+    let guard =
+        format!("SELECT 1 FROM weft.mark WHERE channel = ? AND source = ? AND shard = {HELD_QUEUES_GUARD}");
     if conn.exec_first::<u8, _, _>(guard, of).await.map_err(|error| failed(options, &error))?.is_none() {
-        return Ok(SideLines::default());
+        return Ok(HeldQueues::default());
     }
     let select = format!(
         "SELECT id, begins, held_at, tables, why, orders FROM weft.line WHERE channel = ? AND source = ? ORDER BY id {locking}"
     );
-    let rows: Vec<LineRow> = conn.exec(select, of).await.map_err(|error| failed(options, &error))?;
-    let lines = rows.into_iter().map(line_of).collect::<Option<Vec<_>>>().filter(|lines| !lines.is_empty());
-    lines.map(SideLines).ok_or_else(|| {
+    let rows: Vec<QueueRow> = conn.exec(select, of).await.map_err(|error| failed(options, &error))?;
+    let lines = rows.into_iter().map(queue_of).collect::<Option<Vec<_>>>().filter(|lines| !lines.is_empty());
+    lines.map(HeldQueues).ok_or_else(|| {
         TargetError::Refused(StopCode::WeftSchema.because(format!(
             "weft.line at {} does not record which tables of channel {} are held. Delete the channel's \
-             rows from weft.line, and its row with shard {LINES_GUARD} from weft.mark. Then make the \
+             rows from weft.line, and its row with shard {HELD_QUEUES_GUARD} from weft.mark. Then make the \
              tables equal with weft copy start",
             options.place(),
             options.channel
@@ -123,12 +124,12 @@ pub(super) async fn lines(
     })
 }
 
-type LineRow = (u64, String, String, String, String, String);
+type QueueRow = (u64, String, String, String, String, String);
 
-fn line_of((id, begins, held_at, tables, why, orders): LineRow) -> Option<SideLine> {
+fn queue_of((id, begins, held_at, tables, why, orders): QueueRow) -> Option<HeldQueue> {
     let orders = orders.lines().map(|order| serde_json::from_str(order).ok()).collect::<Option<_>>()?;
     let (begins, held_at, tables) =
         (begins.parse().ok()?, held_at.parse().ok()?, serde_json::from_str(&tables).ok()?);
     let why = Reason::from_tagged(&why, StopCode::Other);
-    Some(SideLine { id: LineId(id), tables, begins, held_at, why, orders })
+    Some(HeldQueue { id: QueueId(id), tables, begins, held_at, why, orders })
 }

@@ -7,8 +7,8 @@
 
 use std::fmt::Write as _;
 
-use weft_core::flavour::Flavour;
-use weft_core::tables::TableName;
+use weft_core::common::flavour::Flavour;
+use weft_core::common::tables::TableName;
 
 use super::StatementResult;
 use super::sql::text_literal;
@@ -23,13 +23,13 @@ pub(super) fn lock(table: &TableName) -> String {
 
 /// The statements that lock a table and read its definition.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct DefinitionQuestion {
+pub(super) struct DefinitionCheck {
     /// If set to the server's flavour, they also check whether pt-online-schema-change is copying the table.
     /// Creating its triggers waits for the lock, so a trigger that is not seen cannot miss a row.
     pub asks_for_copy: Option<Flavour>,
 }
 
-impl DefinitionQuestion {
+impl DefinitionCheck {
     /// The number of statements for each table.
     pub(super) fn statements(self) -> usize {
         2 + usize::from(self.asks_for_copy.is_some())
@@ -60,12 +60,12 @@ impl DefinitionQuestion {
     /// Extracts each table's digest from the results. `None` means that it is not a base table.
     pub(super) fn definitions(
         self,
-        answers: &[StatementResult],
+        results: &[StatementResult],
     ) -> impl Iterator<Item = Option<DefinitionDigest>> {
-        answers.chunks(self.statements()).map(|answers| {
-            let (_, rows) = answers.get(1)?;
+        results.chunks(self.statements()).map(|results| {
+            let (_, rows) = results.get(1)?;
             let text = text_in(rows.first()?)?;
-            let is_copied = answers.get(2).is_some_and(|(_, rows)| !rows.is_empty());
+            let is_copied = results.get(2).is_some_and(|(_, rows)| !rows.is_empty());
             DefinitionDigest::of(&text).map(|definition| DefinitionDigest { is_copied, ..definition })
         })
     }

@@ -1,21 +1,21 @@
-//! `weft.orphan`: the rows that arrived without their parents, and the statements that [settle](weft_core::cascade::settle) them.
+//! `weft.orphan`: the rows that arrived without their parents, and the statements that [settle](weft_core::transport::cascade::settle) them.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use mysql_async::Error;
-use weft_core::cascade::{CascadeGraph, CascadeKey, OrphanProblem, ReferentialAction};
-use weft_core::catalog::{TableVersion, is_same_column};
-use weft_core::filter::referee::Row;
-use weft_core::filter::verdict::Verdict;
-use weft_core::instance::InstanceId;
-use weft_core::ledger::answers::room_mark;
-use weft_core::tables::{TableName, quote};
+use weft_core::capture::ledger::compensations::room_mark;
+use weft_core::common::catalog::{TableVersion, is_same_column};
+use weft_core::common::instance::InstanceId;
+use weft_core::common::tables::{TableName, quote};
+use weft_core::transport::cascade::{CascadeGraph, CascadeKey, OrphanProblem, ReferentialAction};
+use weft_core::transport::filter::resolver::Row;
+use weft_core::transport::filter::verdict::Verdict;
 
 use super::json;
 use super::shape::present_table;
 use super::sql::text_literal;
-use crate::ask::Ask;
+use crate::checked_query::CheckedQuery;
 use crate::conn::Conn;
 use crate::connect::{ConnectError, SessionRole, connect};
 use crate::heartbeat::log_mark_on;
@@ -88,7 +88,7 @@ pub(super) fn lacks_parent(key: &CascadeKey) -> String {
 }
 
 /// Whether a two-way channel keeps the foreign keys of this instance intact, or has done so.
-pub(super) async fn is_kept(conn: &mut Conn) -> Result<bool, Error> {
+pub(super) async fn has_begun_corrections(conn: &mut Conn) -> Result<bool, Error> {
     let select = "SELECT 1 FROM weft.heartbeat WHERE instance = ?";
     Ok(conn.exec_first::<u8, _, _>(select, (BEGUN,)).await?.is_some())
 }

@@ -2,16 +2,16 @@
 //! sessions, and only then raises the epoch and reads the marks.
 
 use weft_actors::ports::{Recovered, TargetError};
-use weft_core::binlog::read_only::ReadOnlyRole;
-use weft_core::flavour::Flavour;
-use weft_core::hold::regroup::LineMarks;
-use weft_core::mark::{Epoch, Mark};
-use weft_core::scn::{LogPosition, Scn};
-use weft_core::stop::{Reason, StopCode};
-use weft_core::time::Micros;
+use weft_core::apply::hold::regroup::QueueMarks;
+use weft_core::capture::binlog::read_only::ReadOnlyRole;
+use weft_core::capture::mark::{Epoch, Mark};
+use weft_core::common::flavour::Flavour;
+use weft_core::common::scn::{LogPosition, Scn};
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::common::time::Micros;
 
-use super::{TargetOptions, lock, marks, notes, working};
-use crate::ask::Ask;
+use super::{TargetOptions, marks, operator_log, owner_locks, watchdog};
+use crate::checked_query::CheckedQuery;
 use crate::conn::Conn;
 use crate::fence::read_only_role;
 use crate::identify::{binlog_position, no_binlog};
@@ -25,8 +25,8 @@ pub(super) async fn recover(
     start: Option<Scn>,
 ) -> Result<Recovered, TargetError> {
     // Marks are written under the same settings as rows.
-    let conn = options.connect_marking().await?;
-    working::watched(options, conn, |conn| take_over(conn, options, shards, start)).await
+    let conn = options.connect_for_marks().await?;
+    watchdog::watched(options, conn, |conn| take_over(conn, options, shards, start)).await
 }
 
 async fn take_over(
@@ -55,7 +55,7 @@ async fn take_over(
     }
     let known = marks::read(&mut conn, options, "").await?;
     for shard in owned_shards(shards, &known) {
-        lock::shut_out(&mut conn, options, shard).await?;
+        owner_locks::end_previous_owner(&mut conn, options, shard).await?;
     }
     let server_id = server_id(&mut conn).await.map_err(|error| failed(options, &error))?;
     let raised = raise(&mut conn, options, shards, start).await?;
@@ -64,9 +64,9 @@ async fn take_over(
         .map_err(|error| failed(options, &error))?
         .ok_or_else(|| TargetError::Refused(no_binlog(&options.place())))?;
     if !options.decides {
-        notes::close_undecided(&mut conn, options).await?;
+        operator_log::close_undecided(&mut conn, options).await?;
     }
-    let (mut skipped, renews_to) = on_record(&mut conn, options, raised.as_ref()).await?;
+    let (mut skipped, renews_to) = recorded_commands(&mut conn, options, raised.as_ref()).await?;
     let lines = marks::lines(&mut conn, options, "").await?;
     // A skip in the conflict log may concern the part of a transaction that is in another queue.
     if let Some(line) = options.line {
@@ -159,7 +159,7 @@ async fn raise(
     start: Option<Scn>,
 ) -> Result<Option<Raised>, TargetError> {
     conn.query_drop("START TRANSACTION").await.map_err(|error| failed(options, &error))?;
-    let LineMarks { epoch: before, mut marks } = marks::lock(conn, options).await?;
+    let QueueMarks { epoch: before, mut marks } = marks::lock(conn, options).await?;
     let Some((watermark, watermark_time)) = marks
         .iter()
         .map(|(_, mark)| (mark.watermark, mark.watermark_time))
@@ -183,15 +183,15 @@ async fn raise(
 
 /// Reads the operators' commands above the watermark: the skipped changes, and how far the direction had come
 /// before a rewind.
-async fn on_record(
+async fn recorded_commands(
     conn: &mut Conn,
     options: &TargetOptions,
     raised: Option<&Raised>,
 ) -> Result<(Vec<Scn>, Option<Scn>), TargetError> {
     let marks = raised.into_iter().flat_map(|raised| &raised.marks);
     let watermark = marks.map(|(_, mark)| mark.watermark).max().unwrap_or(Scn::ZERO);
-    let skipped = notes::recorded(conn, options, notes::SKIPPED, watermark).await?;
-    let rewound = notes::recorded(conn, options, notes::REWOUND, watermark).await?;
+    let skipped = operator_log::recorded(conn, options, operator_log::SKIPPED, watermark).await?;
+    let rewound = operator_log::recorded(conn, options, operator_log::REWOUND, watermark).await?;
     Ok((skipped, rewound.into_iter().max()))
 }
 

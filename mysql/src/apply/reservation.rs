@@ -5,11 +5,11 @@
 //! keeps other `ALTER`s from finishing, and a deliberately failing `ALTER` detects one that has begun.
 
 use mysql_async::Error;
-use weft_core::tables::TableName;
+use weft_core::common::tables::TableName;
 
-use crate::ask::Ask;
+use crate::checked_query::CheckedQuery;
 use crate::conn::Conn;
-use crate::conn::single::SingleStatement;
+use crate::conn::single_statement::SingleStatement;
 use crate::connect::is_connection_lost;
 
 pub(super) const LOCK_WAIT_TIMEOUT: u16 = 1205;

@@ -4,16 +4,16 @@
 //! keeps how far the direction had come.
 
 use weft_actors::ports::TargetError;
-use weft_core::hold::regroup::LineMarks;
-use weft_core::mark::{Epoch, Mark};
-use weft_core::scn::Scn;
-use weft_core::stop::StopCode;
-use weft_core::time::Micros;
+use weft_core::apply::hold::regroup::QueueMarks;
+use weft_core::capture::mark::{Epoch, Mark};
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::StopCode;
+use weft_core::common::time::Micros;
 
 use super::recover::{owned_shards, refuse_read_only};
-use super::working::watched;
-use super::{TargetOptions, lock, marks, notes};
-use crate::ask::Ask;
+use super::watchdog::watched;
+use super::{TargetOptions, marks, operator_log, owner_locks};
+use crate::checked_query::CheckedQuery;
 use crate::conn::Conn;
 use crate::connect::{SessionRole, connect};
 use crate::schema::SKIPPED_GAP;
@@ -24,7 +24,7 @@ pub(super) async fn may_rewind(options: &TargetOptions, to: Scn) -> Result<(), T
     watched(options, conn, |mut conn| async move {
         refuse_read_only(&mut conn, options).await?;
         let rows = marks::read(&mut conn, options, "").await?;
-        reached_behind(&mut conn, options, to, &marks::decoded(options, &rows)?.marks).await?;
+        furthest_applied(&mut conn, options, to, &marks::decoded(options, &rows)?.marks).await?;
         let failed = |error| TargetError::from(options.failure(&error, "reading the direction's position"));
         conn.disconnect().await.map_err(failed)
     })
@@ -32,7 +32,7 @@ pub(super) async fn may_rewind(options: &TargetOptions, to: Scn) -> Result<(), T
 }
 
 /// Returns the furthest SCN that the direction has ever applied, and fails unless that is after `to`.
-async fn reached_behind(
+async fn furthest_applied(
     conn: &mut Conn,
     options: &TargetOptions,
     to: Scn,
@@ -41,7 +41,7 @@ async fn reached_behind(
     let watermark = marks.iter().map(|(_, mark)| mark.watermark).max().unwrap_or(Scn::ZERO);
     let above = marks.iter().flat_map(|(_, mark)| &mark.runs).map(|run| run.last.transaction());
     // A direction that is still catching up after an earlier rewind had been further.
-    let earlier = notes::recorded(conn, options, notes::REWOUND, watermark).await?;
+    let earlier = operator_log::recorded(conn, options, operator_log::REWOUND, watermark).await?;
     let reached = above.chain(earlier).fold(watermark, Scn::max);
     if to < reached {
         return Ok(reached);
@@ -55,14 +55,14 @@ async fn reached_behind(
 
 /// See [`weft_actors::ports::Target::rewind`]. Returns the new epoch of the marks.
 pub(super) async fn rewind(options: &TargetOptions, to: Scn) -> Result<Epoch, TargetError> {
-    watched(options, options.connect_marking().await?, |conn| async move {
-        let mut held = HeldMarks::take(conn, options).await?;
-        let reached = reached_behind(&mut held.conn, options, to, &held.marks).await?;
+    watched(options, options.connect_for_marks().await?, |conn| async move {
+        let mut held = LockedMarks::take(conn, options).await?;
+        let reached = furthest_applied(&mut held.conn, options, to, &held.marks).await?;
         for (_, mark) in &mut held.marks {
             *mark = Mark::at(mark.source, to, Micros::ZERO);
         }
         let what = format!("an operator rewound the channel to SCN {to}");
-        notes::note(&mut held.conn, options, reached, &what, notes::REWOUND).await?;
+        operator_log::note(&mut held.conn, options, reached, &what, operator_log::REWOUND).await?;
         held.commit(options).await
     })
     .await
@@ -70,8 +70,8 @@ pub(super) async fn rewind(options: &TargetOptions, to: Scn) -> Result<Epoch, Ta
 
 /// See [`weft_actors::ports::Target::skip_to`]. Returns the new epoch of the marks.
 pub(super) async fn skip_to(options: &TargetOptions, to: Scn) -> Result<Epoch, TargetError> {
-    watched(options, options.connect_marking().await?, |conn| async move {
-        let mut held = HeldMarks::take(conn, options).await?;
+    watched(options, options.connect_for_marks().await?, |conn| async move {
+        let mut held = LockedMarks::take(conn, options).await?;
         let lowest = held.marks.iter().map(|(_, mark)| mark.watermark).min();
         if let Some(after) = lowest.filter(|_| options.replicates) {
             record_gap(&mut held.conn, options, after).await?;
@@ -79,7 +79,7 @@ pub(super) async fn skip_to(options: &TargetOptions, to: Scn) -> Result<Epoch, T
         held.marks.iter_mut().for_each(|(_, mark)| mark.skip_to(to));
         let what =
             "skipped: all changes up to this SCN, because some of them were lost; a copy compares the tables";
-        notes::note(&mut held.conn, options, to, what, notes::SKIPPED).await?;
+        operator_log::note(&mut held.conn, options, to, what, operator_log::SKIPPED).await?;
         held.commit(options).await
     })
     .await
@@ -97,25 +97,25 @@ async fn record_gap(conn: &mut Conn, options: &TargetOptions, after: Scn) -> Res
 }
 
 /// A direction's marks, locked in an open transaction after its owner's sessions were ended.
-struct HeldMarks {
+struct LockedMarks {
     conn: Conn,
     before: Epoch,
     marks: Vec<(u16, Mark)>,
 }
 
-impl HeldMarks {
-    async fn take(mut conn: Conn, options: &TargetOptions) -> Result<HeldMarks, TargetError> {
+impl LockedMarks {
+    async fn take(mut conn: Conn, options: &TargetOptions) -> Result<LockedMarks, TargetError> {
         refuse_read_only(&mut conn, options).await?;
         let known = marks::read(&mut conn, options, "").await?;
         // Once a session has ended, its transaction is either committed or rolled back.
         for shard in owned_shards(0, &known) {
-            lock::shut_out(&mut conn, options, shard).await?;
+            owner_locks::end_previous_owner(&mut conn, options, shard).await?;
         }
         conn.query_drop("START TRANSACTION")
             .await
             .map_err(|error| options.failure(&error, "moving the direction's position"))?;
-        let LineMarks { epoch: before, marks } = marks::lock(&mut conn, options).await?;
-        Ok(HeldMarks { conn, before, marks })
+        let QueueMarks { epoch: before, marks } = marks::lock(&mut conn, options).await?;
+        Ok(LockedMarks { conn, before, marks })
     }
 
     async fn commit(mut self, options: &TargetOptions) -> Result<Epoch, TargetError> {

@@ -4,75 +4,75 @@
 //! | Modules | Purpose |
 //! |---|---|
 //! | `opening` | Opens the session, takes the shard's lock and checks the epoch. |
-//! | `names` | Gives columns the names that they have at the target. |
-//! | `find`, `alike` | Lock and read rows by key, and compare them with row images. |
+//! | `column_names` | Gives columns the names that they have at the target. |
+//! | `find`, `compare_rows` | Lock and read rows by key, and compare them with row images. |
 //! | `certify` | Makes row locks effective on all nodes of a Galera cluster. |
-//! | `holder`, `search` | Find the row that holds a unique value, by index or by a scan. |
-//! | `held`, `credits`, `rehearsal` | Read rows to be merged and their credits, and test the merged rows. |
+//! | `unique_holder`, `prefix_search` | Find the row that holds a unique value, by index or by a scan. |
+//! | `merge_rows`, `credits`, `trial_write` | Read rows to be merged and their credits, and test the merged rows. |
 //! | `write`, `row_group` | Group rows, and write them as SQL where row events cannot be used. |
 //! | `row_events` | Writes rows with `BINLOG` statements. |
 //! | `keyless` | Updates and deletes rows of tables without a key. |
 //! | `clock` | Sets the time of statements on system-versioned tables. |
 //! | `cascade` | Finds and changes the rows that a cascade reaches. |
-//! | `kept`, `moved`, `own_values` | Preserve values in columns that only the target has. |
+//! | `compensating_writes`, `key_change`, `target_only_values` | Preserve values in columns that only the target has. |
 //! | `conflicts`, `losses` | Write the conflict log, and report lost writes. |
 //! | `orphans` | Reports child rows that evictions have left without a parent. |
-//! | `doubts` | Marks tables as unverified, for example when SQL fires their triggers. |
+//! | `unverified_marks` | Marks tables as unverified, for example when SQL fires their triggers. |
 
-mod alike;
 mod cascade;
 mod certify;
 mod clock;
+mod column_names;
+mod compare_rows;
+mod compensating_writes;
 mod conflicts;
 mod credits;
-mod doubts;
 mod find;
-mod held;
-mod holder;
-mod kept;
+mod key_change;
 mod keyless;
 mod losses;
-mod moved;
-mod names;
+mod merge_rows;
 mod opening;
 mod orphans;
-mod own_values;
-mod rehearsal;
+mod prefix_search;
 mod row_events;
 mod row_group;
-mod search;
+mod target_only_values;
+mod trial_write;
+mod unique_holder;
+mod unverified_marks;
 mod write;
 
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use mysql_async::Row;
-use weft_actors::board::Board;
 use weft_actors::metrics;
 use weft_actors::ports::Session;
-use weft_core::catalog::TableVersion;
-use weft_core::channel::order::OrderedTables;
-use weft_core::mark::{Epoch, Mark};
-use weft_core::sink::compensation::Compensations;
-use weft_core::sink::step::{Outcome, Step};
-use weft_core::stop::StopCode;
-use weft_core::tables::TableName;
+use weft_actors::shared_cell::SharedCell;
+use weft_core::apply::applier::compensation::Compensations;
+use weft_core::apply::applier::step::{Outcome, Step};
+use weft_core::capture::mark::{Epoch, Mark};
+use weft_core::common::catalog::TableVersion;
+use weft_core::common::stop::StopCode;
+use weft_core::common::tables::TableName;
+use weft_core::transport::channel::ordered_tables::OrderedTables;
 
-use super::ahead::{self, Ahead};
-use super::cascade_keys::KnownCascades;
+use super::cascade_keys::CascadeKeyCache;
+use super::deferred::{self, DeferredStatements};
 use super::errors::StepFailure;
-use super::shape::{Shape, Shapes};
+use super::shape::{SessionShapes, Shape};
 use super::sql::{bytes_literal, text_literal};
-use super::{OurConnections, StatementResult, TargetOptions, lenient, lock, recover, working};
-use crate::ask::Ask;
+use super::{OurConnections, StatementResult, TargetOptions, non_strict, owner_locks, recover, watchdog};
+use crate::checked_query::CheckedQuery;
 use crate::conn::Conn;
 use crate::dialect::{Dialect, TAKES_WRITES};
 use crate::identify::no_binlog;
 use crate::wire::PACKET_BYTES_MAX;
-use kept::Unsettled;
+use compensating_writes::PendingWork;
 pub(super) use opening::{Owner, open};
+pub(super) use prefix_search::HolderScans;
 use row_events::Replayer;
-pub(super) use search::HolderScans;
 
 /// Writing fewer rows than this takes less time than another round trip.
 const SMALL_ROWS: usize = 200;
@@ -80,37 +80,37 @@ const SMALL_ROWS: usize = 200;
 /// A shard's connection, with its caches and the state of its open transaction.
 pub(super) struct TargetSession {
     conn: Conn,
-    /// Code that uses `conn` directly must call [`TargetSession::send_ahead`] first.
-    ahead: Ahead,
+    /// Code that uses `conn` directly must call [`TargetSession::run_deferred`] first.
+    deferred: DeferredStatements,
     dialect: Dialect,
     options: Arc<TargetOptions>,
     ours: OurConnections,
     shard: u16,
     epoch: Epoch,
-    shapes: Shapes,
-    cascades: KnownCascades,
+    shapes: SessionShapes,
+    cascades: CascadeKeyCache,
     child_layouts: cascade::ChildLayouts,
-    ordered: Board<OrderedTables>,
-    names: names::KnownNames,
+    ordered: SharedCell<OrderedTables>,
+    names: column_names::ColumnNameCache,
     replayer: Replayer,
     /// The result of the transaction's last `ReadRows`, to which its conflict records refer by index.
     rows_read: Vec<find::RowRead>,
     /// What the transaction must still write before its commit, and count afterwards.
-    unsettled: Unsettled,
+    pending_work: PendingWork,
     /// The number of conflicts written since the log was last trimmed.
     conflicts_written: u64,
     /// The losses of the open transaction.
     losses: losses::Losses,
     orphans: orphans::OrphanSearch,
-    holder_search: search::HolderSearch,
-    held: held::HeldTables,
+    holder_search: prefix_search::HolderSearch,
+    held: merge_rows::MergeLayouts,
     credits: credits::CreditsWritten,
-    doubts: doubts::SessionDoubts,
+    doubts: unverified_marks::SessionDoubts,
     server_id: u32,
     /// The connection is in an unknown state: it is not used again.
     lost: bool,
     /// `innodb_rollback_on_timeout` is on, so a lock wait timeout rolls back the whole transaction.
-    undoes_all: bool,
+    rollback_on_timeout: bool,
     /// Whether the server lets the session set the time of a statement. None: it was not needed yet.
     may_set_time: Option<bool>,
     /// The server's `max_allowed_packet`: no statement may be longer.
@@ -124,8 +124,8 @@ impl Session for TargetSession {
                 let result = this.carry_out(step).await;
                 if matches!(result, Err(StepFailure::Refused { .. } | StepFailure::BreaksCheck { .. })) {
                     // The cause may be a cached table definition that is out of date.
-                    this.send_ahead().await?;
-                    this.shapes.compare_assumed(&mut this.conn, &mut this.ahead, &this.options).await?;
+                    this.run_deferred().await?;
+                    this.shapes.compare_assumed(&mut this.conn, &mut this.deferred, &this.options).await?;
                 }
                 result
             })
@@ -160,16 +160,16 @@ impl TargetSession {
         tables: impl Iterator<Item = &TableName> + Clone,
     ) -> Result<(), StepFailure> {
         // A large batch verifies them first, so that none of its work is wasted.
-        if rows < SMALL_ROWS && self.shapes.expect(&mut self.ahead, tables.clone()).await {
+        if rows < SMALL_ROWS && self.shapes.expect(&mut self.deferred, tables.clone()).await {
             return Ok(());
         }
-        self.shapes.prove_all(&mut self.conn, &mut self.ahead, &self.options, tables).await
+        self.shapes.verify_all(&mut self.conn, &mut self.deferred, &self.options, tables).await
     }
 
     /// Returns the table's shape, which cannot change until the transaction ends.
     pub(super) async fn shape(&mut self, table: &TableName) -> Result<Arc<Shape>, StepFailure> {
-        let proved = self.shapes.prove(&mut self.conn, &mut self.ahead, &self.options, table).await;
-        let shape = proved.map_err(|failure| failure.about([table]))?;
+        let verified = self.shapes.verify(&mut self.conn, &mut self.deferred, &self.options, table).await;
+        let shape = verified.map_err(|failure| failure.about([table]))?;
         if self.options.by_version && !shape.is_transactional {
             let reason = StopCode::TableDiffers.because(format!(
                 "{table} is not transactional at {}, so its rows would be replicated back as new writes. \
@@ -190,18 +190,18 @@ impl TargetSession {
             return Outcome::ConnectionLost;
         }
         let (options, id) = (Arc::clone(&self.options), u64::from(self.conn.id()));
-        match working::answered(&options, id, act(self)).await {
+        match watchdog::while_active(&options, id, act(self)).await {
             Ok(outcome) => outcome,
             Err(failure) => self.failed(failure).await,
         }
     }
 
     async fn carry_out(&mut self, mut step: Step) -> Result<Outcome, StepFailure> {
-        names::meet(self, &mut step).await?;
+        column_names::meet(self, &mut step).await?;
         match step {
             Step::Begin(isolation) => {
                 self.transaction_ended();
-                self.ahead.begin(isolation);
+                self.deferred.begin(isolation);
                 Ok(Outcome::Ok)
             }
             Step::Lock(rows) => {
@@ -209,7 +209,7 @@ impl TargetSession {
                 certify::locked_rows(self, &rows, &found).await?;
                 Ok(Outcome::Locked(found))
             }
-            Step::Rehearse(rows) => Ok(Outcome::Locked(rehearsal::rehearse(self, &rows).await?)),
+            Step::Rehearse(rows) => Ok(Outcome::Locked(trial_write::rehearse(self, &rows).await?)),
             Step::ReadPosition => self.position().await,
             Step::ReadRows(rows) => {
                 self.rows_read = find::read(self, &rows).await?;
@@ -221,19 +221,19 @@ impl TargetSession {
             }
             Step::WriteMark(mut mark) => {
                 if Compensations::are_due_before(&mark) {
-                    kept::write_again(self).await?;
+                    compensating_writes::write_again(self).await?;
                 }
-                self.unsettled.compensations.prepare_mark(&mut mark, self.options.by_version);
+                self.pending_work.compensations.prepare_mark(&mut mark, self.options.by_version);
                 self.write_mark(&mark)?;
                 Ok(Outcome::Ok)
             }
             Step::Savepoint => {
-                self.ahead.savepoint("weft", self.dialect.flavour());
+                self.deferred.savepoint("weft", self.dialect.flavour());
                 Ok(Outcome::Ok)
             }
             Step::RollBackToSavepoint => {
                 self.shapes.rolled_back_to_savepoint();
-                self.unsettled.compensations.rolled_back();
+                self.pending_work.compensations.rolled_back();
                 self.simple("ROLLBACK TO SAVEPOINT weft", "rolling back to the savepoint").await
             }
             Step::Write(rows) => {
@@ -244,18 +244,18 @@ impl TargetSession {
             Step::DeleteSome(table) => keyless::delete_some(self, &table).await,
             Step::Cascade(step) => Box::pin(cascade::carry_out(self, step)).await,
             Step::RecordConflicts(records) => {
-                self.send_ahead().await?;
+                self.run_deferred().await?;
                 conflicts::record(self, &records).await?;
                 Ok(Outcome::Ok)
             }
             Step::Commit => {
-                kept::write_again(self).await?;
+                compensating_writes::write_again(self).await?;
                 // The commit must not be sent with the mark, whose update may show that another owner has
                 // taken over.
-                if !self.ahead.is_empty() {
-                    self.send_ahead().await?;
+                if !self.deferred.is_empty() {
+                    self.run_deferred().await?;
                 }
-                self.shapes.confirm(&mut self.conn, &mut self.ahead, &self.options).await?;
+                self.shapes.confirm(&mut self.conn, &mut self.deferred, &self.options).await?;
                 self.simple("COMMIT", "committing").await?;
                 self.count_dropped();
                 self.holder_search.committed();
@@ -286,7 +286,7 @@ impl TargetSession {
     }
 
     async fn position(&mut self) -> Result<Outcome, StepFailure> {
-        self.send_ahead().await?;
+        self.run_deferred().await?;
         let position = recover::position(&mut self.conn)
             .await
             .map_err(|error| self.options.failure(&error, "reading the binlog's position"))?;
@@ -297,12 +297,12 @@ impl TargetSession {
     pub(super) fn write_mark(&mut self, mark: &Mark) -> Result<(), StepFailure> {
         let update = self.update_of(mark);
         self.fits_packet(&update, "writing the mark")?;
-        self.ahead.mark(update, self.replayer.may_replay());
+        self.deferred.mark(update, self.replayer.may_replay());
         Ok(())
     }
 
     fn count_dropped(&self) {
-        let count = self.unsettled.values_dropped;
+        let count = self.pending_work.values_dropped;
         if count > 0 {
             let TargetOptions { channel, source, target, .. } = &*self.options;
             let of = [("channel", channel.as_str()), ("source", source), ("target", target)];
@@ -344,25 +344,25 @@ impl TargetSession {
     /// Runs statements, after any deferred ones.
     pub(super) async fn ask(&mut self, sql: &str, doing: &str) -> Result<Vec<StatementResult>, StepFailure> {
         self.fits_packet(sql, doing)?;
-        self.ahead.run(&mut self.conn, &self.options, sql, doing).await
+        self.deferred.run(&mut self.conn, &self.options, sql, doing).await
     }
 
-    /// Like [`TargetSession::ask`], for statements that write rows. One that must be [non-strict](lenient) is
+    /// Like [`TargetSession::ask`], for statements that write rows. One that must be [non-strict](non_strict) is
     /// sent alone.
     async fn write_rows(&mut self, sql: &str, doing: &str) -> Result<Vec<StatementResult>, StepFailure> {
-        if !lenient::is_needed(sql) {
+        if !non_strict::is_needed(sql) {
             return self.ask(sql, doing).await;
         }
         let sql = self.dialect.lenient(sql);
         self.fits_packet(&sql, doing)?;
-        self.send_ahead().await?;
-        let found = lenient::write(&mut self.conn, &sql).await;
+        self.run_deferred().await?;
+        let found = non_strict::write(&mut self.conn, &sql).await;
         Ok(vec![(found.map_err(|error| self.options.failure(&error, doing))?, Vec::new())])
     }
 
     /// Runs the deferred statements.
-    pub(super) async fn send_ahead(&mut self) -> Result<(), StepFailure> {
-        self.ahead.run(&mut self.conn, &self.options, "", "").await.map(drop)
+    pub(super) async fn run_deferred(&mut self) -> Result<(), StepFailure> {
+        self.deferred.run(&mut self.conn, &self.options, "", "").await.map(drop)
     }
 
     /// The rows of one statement that reads or locks rows of `table`. `doing` is followed by the table's name.
@@ -381,7 +381,7 @@ impl TargetSession {
     }
 
     fn fits_packet(&self, sql: &str, doing: &str) -> Result<(), StepFailure> {
-        ahead::fits_packet(sql, self.packet_bytes).map_err(|advice| {
+        deferred::fits_packet(sql, self.packet_bytes).map_err(|advice| {
             StepFailure::does_not_fit(
                 StopCode::ServerLimit
                     .because(format!("{doing} failed at {}: {advice}", self.options.place())),
@@ -408,19 +408,19 @@ impl TargetSession {
     }
 
     fn transaction_ended(&mut self) {
-        self.ahead.transaction_ended();
+        self.deferred.transaction_ended();
         self.shapes.transaction_ended();
         self.rows_read.clear();
         self.holder_search.transaction_ended();
         self.doubts.transaction_ended();
         self.losses = losses::Losses::default();
-        self.unsettled = Unsettled::default();
+        self.pending_work = PendingWork::default();
     }
 
     /// Converts a failure to an outcome, and puts the session into the state that this outcome promises.
     async fn failed(&mut self, failure: StepFailure) -> Outcome {
         let failure = match failure {
-            StepFailure::LockTimedOut if self.undoes_all => StepFailure::Deadlock,
+            StepFailure::LockTimedOut if self.rollback_on_timeout => StepFailure::Deadlock,
             other => other,
         };
         match &failure {
@@ -443,7 +443,7 @@ impl TargetSession {
                 let (options, id) = (Arc::clone(&self.options), u64::from(self.conn.id()));
                 let failed = |error| options.failure(&error, "rolling back");
                 let rolled_back = async { self.conn.query_drop("ROLLBACK").await.map_err(failed) };
-                if working::answered(&options, id, rolled_back).await.is_err() {
+                if watchdog::while_active(&options, id, rolled_back).await.is_err() {
                     self.lost = true;
                     return Outcome::ConnectionLost;
                 }
@@ -462,6 +462,6 @@ impl TargetSession {
 
 impl Drop for TargetSession {
     fn drop(&mut self) {
-        lock::lock_ids(&self.ours).remove(&u64::from(self.conn.id()));
+        owner_locks::lock_ids(&self.ours).remove(&u64::from(self.conn.id()));
     }
 }

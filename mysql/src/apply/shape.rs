@@ -9,31 +9,31 @@
 //!
 //! For many tables, that costs more than writing their rows. A transaction with many known tables therefore
 //! assumes their cached shapes, and its writes lock them. Before the commit, it checks whether the server has
-//! opened any table definition since: see [`Opened`].
+//! opened any table definition since: see [`OpenCounter`].
 
-mod known;
-mod opened;
+mod cache;
+mod open_counter;
 mod read;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use weft_core::catalog::TableVersion;
-use weft_core::flavour::Flavour;
-use weft_core::stop::StopCode;
-use weft_core::tables::TableName;
+use weft_core::common::catalog::TableVersion;
+use weft_core::common::flavour::Flavour;
+use weft_core::common::stop::StopCode;
+use weft_core::common::tables::TableName;
 
 use super::TargetOptions;
-use super::ahead::Ahead;
-use super::dictionary::Dictionary;
+use super::deferred::DeferredStatements;
+use super::dictionary::DictionarySession;
 use super::errors::StepFailure;
-use super::metadata_lock::{DefinitionQuestion, lock};
+use super::metadata_lock::{DefinitionCheck, lock};
 use super::sql::KeyColumn;
 use crate::conn::Conn;
 use crate::definition::create_table::DefinitionDigest;
 use crate::key_match::KeyMatch;
-pub(super) use known::KnownShapes;
-use opened::Opened;
+pub(super) use cache::ShapeCache;
+use open_counter::OpenCounter;
 pub(super) use read::present_table;
 
 /// Tables that are asked for in one round trip.
@@ -50,7 +50,7 @@ pub(super) struct Shape {
     /// Collation names, parallel to the columns; None where the column has no characters.
     pub collations: Vec<Option<String>>,
     /// Names of the columns that an update sets to the present time.
-    pub follow_clock: Vec<String>,
+    pub on_update_columns: Vec<String>,
     /// The name of the primary key's index. It is not `PRIMARY` where a unique key serves as the primary key.
     pub key_index: String,
     /// The rows of a nontransactional table are logged separately, without the mark.
@@ -64,7 +64,7 @@ impl Shape {
         self.definition.is_copied
     }
 
-    /// The [digest](weft_core::cascade::digest) of its cascading foreign keys.
+    /// The [digest](weft_core::transport::cascade::digest) of its cascading foreign keys.
     pub(super) fn cascades(&self) -> u64 {
         self.definition.cascades
     }
@@ -86,7 +86,7 @@ impl Shape {
         Shape {
             table,
             collations: self.collations.clone(),
-            follow_clock: self.follow_clock.clone(),
+            on_update_columns: self.on_update_columns.clone(),
             key_index: self.key_index.clone(),
             ..*self
         }
@@ -134,61 +134,61 @@ impl Shape {
 
 /// One session's view of the shapes: the shared cache, and what its transaction has verified.
 #[derive(Debug, Default)]
-pub(super) struct Shapes {
-    known: Arc<KnownShapes>,
-    question: DefinitionQuestion,
+pub(super) struct SessionShapes {
+    known: Arc<ShapeCache>,
+    question: DefinitionCheck,
     /// The tables that the current transaction has locked and verified, or will verify before its commit.
-    proved: HashMap<TableName, Arc<Shape>>,
+    verified: HashMap<TableName, Arc<Shape>>,
     /// The shapes that the transaction has assumed without comparing them.
-    assumed: Assumed,
+    assumed: AssumedShapes,
 }
 
 /// Assumed table definitions, and the server's counter when they were last verified.
 #[derive(Debug, Default)]
-struct Assumed {
-    opened: Option<Opened>,
+struct AssumedShapes {
+    opened: Option<OpenCounter>,
     tables: BTreeMap<TableName, DefinitionDigest>,
 }
 
-impl Shapes {
-    pub(super) fn new(known: Arc<KnownShapes>, options: &TargetOptions, flavour: Flavour) -> Shapes {
+impl SessionShapes {
+    pub(super) fn new(known: Arc<ShapeCache>, options: &TargetOptions, flavour: Flavour) -> SessionShapes {
         // A batch that decides rows by version waits for the target's binlog, which already reveals the
         // triggers.
-        let question = DefinitionQuestion { asks_for_copy: (!options.by_version).then_some(flavour) };
-        Shapes { question, ..Shapes::sharing(known) }
+        let question = DefinitionCheck { asks_for_copy: (!options.by_version).then_some(flavour) };
+        SessionShapes { question, ..SessionShapes::sharing(known) }
     }
 
     /// For a session that applies no row events.
-    pub(super) fn sharing(known: Arc<KnownShapes>) -> Shapes {
-        Shapes { known, ..Shapes::default() }
+    pub(super) fn sharing(known: Arc<ShapeCache>) -> SessionShapes {
+        SessionShapes { known, ..SessionShapes::default() }
     }
 
     /// Forgets what the transaction verified, because its metadata locks are released.
     pub(super) fn transaction_ended(&mut self) {
-        self.proved.clear();
-        self.assumed = Assumed::default();
+        self.verified.clear();
+        self.assumed = AssumedShapes::default();
     }
 
     /// A rollback to a savepoint releases the metadata locks that were taken after it. Assumptions are kept,
     /// because earlier writes may rely on them.
     pub(super) fn rolled_back_to_savepoint(&mut self) {
-        self.proved.clear();
+        self.verified.clear();
     }
 
     /// Uses the cached shapes, and defers their verification to the next statement, which saves a small batch
     /// a round trip. Returns false and does nothing if there are too many tables, or one is not cached.
     pub(super) async fn expect(
         &mut self,
-        ahead: &mut Ahead,
+        deferred: &mut DeferredStatements,
         tables: impl Iterator<Item = &TableName>,
     ) -> bool {
-        let new: BTreeSet<&TableName> = tables.filter(|table| !self.proved.contains_key(table)).collect();
+        let new: BTreeSet<&TableName> = tables.filter(|table| !self.verified.contains_key(table)).collect();
         if new.len() >= MANY {
             return false;
         }
         let Some(shapes) = self.known.all(&new).await else { return false };
-        ahead.expect(self.question, shapes.iter().map(|(table, shape)| (table, shape.definition)));
-        self.proved.extend(shapes);
+        deferred.expect(self.question, shapes.iter().map(|(table, shape)| (table, shape.definition)));
+        self.verified.extend(shapes);
         true
     }
 
@@ -198,22 +198,22 @@ impl Shapes {
     }
 
     /// Verifies all unverified tables together, because a round trip for each would cost more than their
-    /// rows. A table that fails is left to [`Shapes::prove`], which reports the reason.
-    pub(super) async fn prove_all(
+    /// rows. A table that fails is left to [`SessionShapes::verify`], which reports the reason.
+    pub(super) async fn verify_all(
         &mut self,
         conn: &mut Conn,
-        ahead: &mut Ahead,
+        deferred: &mut DeferredStatements,
         options: &TargetOptions,
         tables: impl Iterator<Item = &TableName>,
     ) -> Result<(), StepFailure> {
-        let new: BTreeSet<&TableName> = tables.filter(|table| !self.proved.contains_key(table)).collect();
+        let new: BTreeSet<&TableName> = tables.filter(|table| !self.verified.contains_key(table)).collect();
         let new: Vec<&TableName> = new.into_iter().collect();
-        let proved = match new.len() {
+        let verified = match new.len() {
             0 | 1 => Ok(()),
-            2..MANY => self.compare(conn, ahead, options, &new).await,
-            _ => self.prove_many(conn, ahead, options, &new).await,
+            2..MANY => self.compare(conn, deferred, options, &new).await,
+            _ => self.verify_many(conn, deferred, options, &new).await,
         };
-        match proved {
+        match verified {
             Err(StepFailure::Refused { .. }) => Ok(()),
             // Any other failure has ended the transaction or the session.
             other => other,
@@ -221,22 +221,22 @@ impl Shapes {
     }
 
     /// Verifies and returns the table's shape, which cannot change until the transaction ends.
-    pub(super) async fn prove(
+    pub(super) async fn verify(
         &mut self,
         conn: &mut Conn,
-        ahead: &mut Ahead,
+        deferred: &mut DeferredStatements,
         options: &TargetOptions,
         table: &TableName,
     ) -> Result<Arc<Shape>, StepFailure> {
-        if !self.proved.contains_key(table) {
-            self.compare(conn, ahead, options, &[table]).await?;
+        if !self.verified.contains_key(table) {
+            self.compare(conn, deferred, options, &[table]).await?;
         }
-        Ok(Arc::clone(&self.proved[table]))
+        Ok(Arc::clone(&self.verified[table]))
     }
 
     /// Returns the shape of a table that the transaction has already verified.
-    pub(super) fn proved(&self, table: &TableName) -> &Shape {
-        &self.proved[table]
+    pub(super) fn verified(&self, table: &TableName) -> &Shape {
+        &self.verified[table]
     }
 
     /// Assumes the cached shapes, if all were verified at the same value of the server's counter.
@@ -247,27 +247,27 @@ impl Shapes {
         }
         self.assumed.opened = Some(opened);
         self.assumed.tables.extend(shapes.iter().map(|(table, shape)| (table.clone(), shape.definition)));
-        self.proved.extend(shapes);
+        self.verified.extend(shapes);
         true
     }
 
     /// Verifies the assumed shapes, now that the transaction has locked all the tables that it used.
     ///
     /// # Errors
-    /// As [`Shapes::compare_assumed`].
+    /// As [`SessionShapes::compare_assumed`].
     pub(super) async fn confirm(
         &mut self,
         conn: &mut Conn,
-        ahead: &mut Ahead,
+        deferred: &mut DeferredStatements,
         options: &TargetOptions,
     ) -> Result<(), StepFailure> {
         let Some(before) = self.assumed.opened else { return Ok(()) };
         let failed = |error| options.failure(&error, "checking whether tables were altered");
-        let opened = Opened::read(conn).await.map_err(failed)?;
+        let opened = OpenCounter::read(conn).await.map_err(failed)?;
         if opened != before {
             let tables: Vec<TableName> = self.assumed.tables.keys().cloned().collect();
-            self.compare_assumed(conn, ahead, options).await?;
-            self.known.compared(tables.iter().map(|table| (table, &self.proved[table])), opened).await;
+            self.compare_assumed(conn, deferred, options).await?;
+            self.known.compared(tables.iter().map(|table| (table, &self.verified[table])), opened).await;
         }
         Ok(())
     }
@@ -279,16 +279,16 @@ impl Shapes {
     pub(super) async fn compare_assumed(
         &mut self,
         conn: &mut Conn,
-        ahead: &mut Ahead,
+        deferred: &mut DeferredStatements,
         options: &TargetOptions,
     ) -> Result<(), StepFailure> {
         let tables = std::mem::take(&mut self.assumed).tables;
         let names: Vec<&TableName> = tables.keys().collect();
-        match self.compare(conn, ahead, options, &names).await {
+        match self.compare(conn, deferred, options, &names).await {
             Err(StepFailure::Refused { .. }) => return Err(StepFailure::Reshaped),
             other => other?,
         }
-        match tables.iter().all(|(table, before)| self.proved[table].definition == *before) {
+        match tables.iter().all(|(table, before)| self.verified[table].definition == *before) {
             true => Ok(()),
             false => Err(StepFailure::Reshaped),
         }
@@ -296,10 +296,10 @@ impl Shapes {
 
     /// Locks all tables, and compares only those whose definition may have changed since it was last
     /// verified.
-    async fn prove_many(
+    async fn verify_many(
         &mut self,
         conn: &mut Conn,
-        ahead: &mut Ahead,
+        deferred: &mut DeferredStatements,
         options: &TargetOptions,
         tables: &[&TableName],
     ) -> Result<(), StepFailure> {
@@ -309,18 +309,18 @@ impl Shapes {
         let failed = |error| options.failure(&error, "locking table definitions");
         // Tables that are not cached must be compared anyway, which also locks them.
         let (seen, new) = self.known.parted(tables).await;
-        self.compare(conn, ahead, options, &new).await?;
+        self.compare(conn, deferred, options, &new).await?;
         for some in seen.chunks(ASKED_AT_ONCE) {
             let locks: Vec<String> = some.iter().map(|table| format!("({})", lock(table))).collect();
-            ahead.run(conn, options, &locks.join(" UNION ALL "), "locking table definitions").await?;
+            deferred.run(conn, options, &locks.join(" UNION ALL "), "locking table definitions").await?;
         }
-        let opened = Opened::read(conn).await.map_err(failed)?;
+        let opened = OpenCounter::read(conn).await.map_err(failed)?;
         let unchanged = self.known.unchanged(&seen, opened).await;
-        self.proved.extend(unchanged);
+        self.verified.extend(unchanged);
         let others: Vec<&TableName> =
-            seen.into_iter().filter(|table| !self.proved.contains_key(*table)).collect();
-        self.compare(conn, ahead, options, &others).await?;
-        let compared = new.into_iter().chain(others).map(|table| (table, &self.proved[table]));
+            seen.into_iter().filter(|table| !self.verified.contains_key(*table)).collect();
+        self.compare(conn, deferred, options, &others).await?;
+        let compared = new.into_iter().chain(others).map(|table| (table, &self.verified[table]));
         self.known.compared(compared, opened).await;
         Ok(())
     }
@@ -329,7 +329,7 @@ impl Shapes {
     async fn compare(
         &mut self,
         conn: &mut Conn,
-        ahead: &mut Ahead,
+        deferred: &mut DeferredStatements,
         options: &TargetOptions,
         tables: &[&TableName],
     ) -> Result<(), StepFailure> {
@@ -340,9 +340,9 @@ impl Shapes {
             };
             let failed = |error| options.failure(&error, &doing);
             let questions: Vec<String> = some.iter().map(|table| self.question.about(table)).collect();
-            let answers = ahead.run(conn, options, &questions.join("; "), &doing).await?;
+            let results = deferred.run(conn, options, &questions.join("; "), &doing).await?;
             let mut defined = Vec::with_capacity(some.len());
-            for (table, definition) in some.iter().zip(self.question.definitions(&answers)) {
+            for (table, definition) in some.iter().zip(self.question.definitions(&results)) {
                 let definition = definition.ok_or_else(|| {
                     let reason = StopCode::TableMissing.because(format!(
                         "{table} is a view or a sequence at {}. Drop it, and create the table. Weft then \
@@ -353,8 +353,9 @@ impl Shapes {
                 })?;
                 defined.push((*table, definition));
             }
-            let shapes = self.known.of(Dictionary::of(conn, ahead, options), &defined, failed).await?;
-            self.proved.extend(some.iter().map(|table| (*table).clone()).zip(shapes));
+            let shapes =
+                self.known.of(DictionarySession::of(conn, deferred, options), &defined, failed).await?;
+            self.verified.extend(some.iter().map(|table| (*table).clone()).zip(shapes));
         }
         Ok(())
     }

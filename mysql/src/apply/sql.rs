@@ -6,9 +6,9 @@
 
 use std::fmt::Write as _;
 
-use weft_core::sink::literal;
-pub(super) use weft_core::sink::literal::text_literal;
-use weft_core::tables::{TableName, quote};
+use weft_core::apply::applier::literal;
+pub(super) use weft_core::apply::applier::literal::text_literal;
+use weft_core::common::tables::{TableName, quote};
 
 use crate::dialect::Dialect;
 use crate::key_match::{KeyComparison, KeyMatch, all_match, candidates, joined};

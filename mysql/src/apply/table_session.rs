@@ -9,7 +9,7 @@
 //! | `jobs` | Stores copy jobs in `weft.copy`. |
 //! | `port` | Implements the copier's port. |
 //! | `restate` | Logs the current rows again, for a repair. |
-//! | `rounds` | Stores the progress of comparisons in `weft.verify`. |
+//! | `verify_progress` | Stores the progress of comparisons in `weft.verify`. |
 
 mod chunks;
 mod create;
@@ -17,23 +17,23 @@ mod inspect;
 mod jobs;
 mod port;
 pub mod restate;
-mod rounds;
 mod snapshot;
+mod verify_progress;
 
 use std::sync::Arc;
 
 use mysql_async::Params;
 use weft_actors::ports::TargetError;
-use weft_core::binlog::pack::MapHead;
-use weft_core::scn::LogPosition;
-use weft_core::tables::TableName;
+use weft_core::capture::binlog::pack::MapHead;
+use weft_core::common::scn::LogPosition;
+use weft_core::common::tables::TableName;
 
-use super::ahead::Ahead;
+use super::deferred::DeferredStatements;
 use super::errors::StepFailure;
-use super::packed::PackedTable;
-use super::shape::Shapes;
+use super::row_packer::PackedTable;
+use super::shape::SessionShapes;
 use super::{TargetOptions, recover};
-use crate::ask::{Ask, RowAnswer};
+use crate::checked_query::{CheckedQuery, FromResultRow};
 use crate::conn::Conn;
 use crate::connect::{Endpoint, SessionRole, connect};
 use crate::identify::no_binlog;
@@ -46,7 +46,7 @@ pub struct TableSession {
     conn: Conn,
     options: TargetOptions,
     head: MapHead,
-    shapes: Shapes,
+    shapes: SessionShapes,
     /// The table that was read last.
     table: Option<Arc<PackedTable>>,
 }
@@ -65,7 +65,7 @@ impl TableSession {
         let said = conn.query_first("SELECT @@GLOBAL.server_id, UNIX_TIMESTAMP()").await;
         let (server_id, timestamp) = said.map_err(|error| failed(&options, &error))?.unwrap_or_default();
         let head = MapHead { flavour: conn.dialect().flavour(), server_id, timestamp, has_hidden_key: false };
-        Ok(TableSession { conn, options, head, shapes: Shapes::default(), table: None })
+        Ok(TableSession { conn, options, head, shapes: SessionShapes::default(), table: None })
     }
 
     /// The server's id, and where its binlog is now.
@@ -92,7 +92,7 @@ impl TableSession {
 
     /// Ends a query whose answer was not read to its end, and continues with a new connection. The rest may be gigabytes, and
     /// the driver would read it all.
-    async fn abandon_answer(&mut self) -> Result<(), TargetError> {
+    async fn abandon_result(&mut self) -> Result<(), TargetError> {
         let mut next = self.another().await?;
         next.run(&format!("KILL QUERY {}", self.conn.id())).await?;
         *self = next;
@@ -107,7 +107,7 @@ impl TableSession {
     /// Locks the table's definition until the transaction ends, and returns its layout.
     async fn packed(&mut self, name: &TableName) -> Result<Arc<PackedTable>, StepFailure> {
         let TableSession { conn, options, .. } = self;
-        let shape = self.shapes.prove(conn, &mut Ahead::default(), options, name).await?;
+        let shape = self.shapes.verify(conn, &mut DeferredStatements::default(), options, name).await?;
         let table = match self.table.take().filter(|table| table.shape.table == shape.table) {
             Some(table) => table,
             None => Arc::new(PackedTable::new(conn, options, shape, self.head).await?),
@@ -116,7 +116,7 @@ impl TableSession {
     }
 
     /// Returns the first row of a query.
-    async fn first<T: RowAnswer>(&mut self, sql: &str) -> Result<Option<T>, TargetError> {
+    async fn first<T: FromResultRow>(&mut self, sql: &str) -> Result<Option<T>, TargetError> {
         self.conn.query_first(sql).await.map_err(|error| failed(&self.options, &error))
     }
 

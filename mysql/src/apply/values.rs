@@ -1,12 +1,12 @@
 //! Decodes values from row images and query results, and converts them to SQL literals. An unreadable value
 //! fails the step.
 
-use weft_core::binlog::image::Values;
-use weft_core::binlog::value::Value;
-use weft_core::catalog::{Column, TableVersion};
-use weft_core::sink::fit::ColumnFit;
-use weft_core::sink::literal::{LiteralError, write_literal};
-use weft_core::stop::StopCode;
+use weft_core::apply::applier::fit::ColumnFit;
+use weft_core::apply::applier::literal::{LiteralError, write_literal};
+use weft_core::capture::binlog::image::Values;
+use weft_core::capture::binlog::value::Value;
+use weft_core::common::catalog::{Column, TableVersion};
+use weft_core::common::stop::StopCode;
 
 use super::TargetOptions;
 use super::errors::StepFailure;

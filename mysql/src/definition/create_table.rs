@@ -4,12 +4,12 @@
 //! equal digests can share one cached definition.
 
 use mysql_async::{Error, Row};
-use weft_core::cascade;
-use weft_core::copy::definition::PrintedTable;
-use weft_core::tables::TableName;
+use weft_core::apply::copy::definition::PrintedTable;
+use weft_core::common::tables::TableName;
+use weft_core::transport::cascade;
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::ask::Ask;
+use crate::checked_query::CheckedQuery;
 use crate::conn::Conn;
 
 /// A digest of a base table's definition, without its name and its `AUTO_INCREMENT` counter.

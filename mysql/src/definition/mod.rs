@@ -10,23 +10,23 @@
 //! |---|---|
 //! | `query` | Builds the queries. |
 //! | `parse` | Converts their rows to definitions. |
-//! | `promoted` | Finds the unique key that serves as the primary key. |
-//! | `logged` | Describes a table as row events have it, including hidden columns. |
+//! | `promoted_key` | Finds the unique key that serves as the primary key. |
+//! | `binlog_layout` | Describes a table as row events have it, including hidden columns. |
 //! | `create_table` | Reads what only `SHOW CREATE TABLE` shows. |
 
+pub(crate) mod binlog_layout;
 pub mod create_table;
-pub(crate) mod logged;
 mod parse;
-mod promoted;
+mod promoted_key;
 mod query;
 
 use std::collections::BTreeMap;
 
 use mysql_async::{Error, Value};
-use weft_core::key::PRIMARY;
-use weft_core::tables::TableName;
+use weft_core::capture::key::PRIMARY;
+use weft_core::common::tables::TableName;
 
-use crate::ask::{Ask, TextRow};
+use crate::checked_query::{CheckedQuery, TextRow};
 use crate::conn::Conn;
 pub use query::{Aspect, DefinitionQuery, Scope};
 
@@ -50,11 +50,11 @@ impl Definitions {
             };
             definitions.add(&query, rows).map_err(|unexpected| Error::Other(Box::new(unexpected)))?;
         }
-        let mut answers = Vec::new();
+        let mut results = Vec::new();
         for (table, query) in definitions.key_order_queries() {
-            answers.push((table, conn.query(query).await?));
+            results.push((table, conn.query(query).await?));
         }
-        definitions.promote_keys(&answers);
+        definitions.promote_keys(&results);
         Ok(definitions)
     }
 

@@ -1,19 +1,19 @@
 //! Converts the rows of the `information_schema` queries to table definitions.
 
-use weft_core::tables::TableName;
+use weft_core::common::tables::TableName;
 
 use super::query::{Aspect, DefinitionQuery};
 use super::{ColumnDefinition, Definitions, KeyDefinition, KeyPart, PeriodBound, Reference, TableStorage};
-use crate::ask::{TextRow, Unexpected};
+use crate::checked_query::{TextRow, UnexpectedResult};
 
 impl Definitions {
     /// Adds the result of `query`. Rows of different tables may be interleaved.
     ///
     /// # Errors
     /// A row does not have the columns that the query selects.
-    pub fn add(&mut self, query: &DefinitionQuery<'_>, rows: Vec<TextRow>) -> Result<(), Unexpected> {
+    pub fn add(&mut self, query: &DefinitionQuery<'_>, rows: Vec<TextRow>) -> Result<(), UnexpectedResult> {
         let added = rows.into_iter().try_for_each(|row| self.add_row(query.aspect, Fields { row, taken: 0 }));
-        added.map_err(|answer| Unexpected::new(answer, &query.sql))
+        added.map_err(|answer| UnexpectedResult::new(answer, &query.sql))
     }
 
     fn add_row(&mut self, aspect: Aspect, mut fields: Fields) -> Result<(), String> {
@@ -118,7 +118,7 @@ mod tests {
     use crate::dialect::Dialect;
 
     /// Rows of the schema `s`, with `-` for NULL.
-    fn parse(rows: &[(Aspect, &str)]) -> Result<Definitions, Unexpected> {
+    fn parse(rows: &[(Aspect, &str)]) -> Result<Definitions, UnexpectedResult> {
         let mut all = Definitions::default();
         for (aspect, row) in rows {
             let row = format!("s|{row}").split('|').map(|text| (text != "-").then(|| text.into())).collect();

@@ -3,7 +3,7 @@
 //! Each query is a single `SELECT` of strings and numbers, because a node runs nothing else on behalf of
 //! another. No query has a join, for which MariaDB would open every table.
 
-use weft_core::tables::{INTERNAL_SCHEMAS, TableName};
+use weft_core::common::tables::{INTERNAL_SCHEMAS, TableName};
 
 use crate::dialect::Dialect;
 

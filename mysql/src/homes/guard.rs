@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use mysql_async::Error;
 use tokio::time::{Instant, sleep};
-use weft_core::flavour::Flavour;
-use weft_core::home::BucketSet;
+use weft_core::cluster::home::BucketSet;
+use weft_core::common::flavour::Flavour;
 
 use super::obstacle;
-use crate::ask::Ask;
+use crate::checked_query::CheckedQuery;
 use crate::conn::Conn;
 
 /// How long the rows stay locked while prepared transactions are awaited. The close is then tried again.

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use weft_core::ddl::objects::{ObjectKind, StoredObject};
-use weft_core::flavour::Flavour;
-use weft_core::tables::{TableName, quote};
+use weft_core::capture::ddl::objects::{ObjectKind, StoredObject};
+use weft_core::common::flavour::Flavour;
+use weft_core::common::tables::{TableName, quote};
 
 use crate::dialect::Dialect;
 use crate::grants::Grants;

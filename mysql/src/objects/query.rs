@@ -1,11 +1,11 @@
 //! The queries that read definitions of stored objects from `information_schema`.
 
-use weft_core::ddl::objects::definition::ObjectDefinition;
-use weft_core::ddl::objects::{ObjectKind, StoredObject};
-use weft_core::flavour::Flavour;
-use weft_core::tables::TableName;
+use weft_core::capture::ddl::objects::definition::ObjectDefinition;
+use weft_core::capture::ddl::objects::{ObjectKind, StoredObject};
+use weft_core::common::flavour::Flavour;
+use weft_core::common::tables::TableName;
 
-use crate::ask::TextRow;
+use crate::checked_query::TextRow;
 use crate::dialect::Dialect;
 
 /// The name of a part of a definition, and the expression that reads it.

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::watch;
 use weft_actors::status::archive::ReplicaStatus;
-use weft_core::archive::file::ArchivePlace;
-use weft_core::archive::listing::Listing;
+use weft_core::outputs::archive::file::ArchivePosition;
+use weft_core::outputs::archive::listing::Listing;
 
 const SESSIONS_MAX: usize = 4_000;
 /// Far above the database's session ids, so that an id from the database never names a session of the binlog
@@ -24,7 +24,7 @@ pub(super) enum SessionEnd {
 
 /// A session's dump.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Attachment {
+pub(super) struct DumpInfo {
     pub address: String,
     pub server_id: u32,
     /// The UUID by which MySQL identifies a replica, if the replica has set it.
@@ -32,14 +32,14 @@ pub(super) struct Attachment {
     pub by_gtid: bool,
     /// The position sent so far, and the time of the last transaction. `None` while the dump waits for the
     /// archive.
-    pub sent: Option<(ArchivePlace, u32)>,
+    pub sent: Option<(ArchivePosition, u32)>,
 }
 
 #[derive(Debug, Default)]
 struct ListedClient {
     /// `None` until the client has logged in.
     user: Option<String>,
-    dump: Option<Attachment>,
+    dump: Option<DumpInfo>,
     end: watch::Sender<Option<SessionEnd>>,
 }
 
@@ -80,7 +80,7 @@ impl Clients {
 
     pub fn replicas(&self, listing: &Listing) -> Vec<ReplicaStatus> {
         let status = |(id, client): (&u32, &ListedClient)| {
-            let Attachment { address, server_id, by_gtid, sent, .. } = client.dump.clone()?;
+            let DumpInfo { address, server_id, by_gtid, sent, .. } = client.dump.clone()?;
             let at = sent.and_then(|(place, _)| Some((&listing.get(place.number)?.file, place.position)));
             let behind_bytes = sent.map_or(0, |(place, _)| listing.bytes_behind(place));
             let behind_s = sent
@@ -117,8 +117,8 @@ impl ClientEntry {
 
     /// Registers a dump, and ends the same replica's previous one, which may never notice that its connection
     /// broke.
-    pub fn attach(&self, new: Attachment) {
-        let is_same = |old: &Attachment| match (&old.uuid, &new.uuid) {
+    pub fn attach(&self, new: DumpInfo) {
+        let is_same = |old: &DumpInfo| match (&old.uuid, &new.uuid) {
             (None, None) => old.server_id == new.server_id && new.server_id != 0,
             (old, new) => old == new,
         };
@@ -128,7 +128,7 @@ impl ClientEntry {
         self.update(|client| client.dump = Some(new));
     }
 
-    pub fn has_sent(&self, place: ArchivePlace, time_s: u32) {
+    pub fn has_sent(&self, place: ArchivePosition, time_s: u32) {
         self.update(|client| client.dump.iter_mut().for_each(|dump| dump.sent = Some((place, time_s))));
     }
 }

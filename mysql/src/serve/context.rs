@@ -8,13 +8,13 @@ use std::time::Duration;
 use mysql_async::Error;
 use rustls::ServerConfig;
 use tokio::time::timeout;
-use weft_actors::board::Board;
 use weft_actors::ports::archive::Archive;
-use weft_core::archive::file::ArchiveFile;
+use weft_actors::shared_cell::SharedCell;
+use weft_core::outputs::archive::file::ArchiveFile;
 
 use super::clients::Clients;
-use super::replies::Refused;
-use super::rights::{BinlogRight, GrantedRights};
+use super::privileges::{BinlogPrivilege, PrivilegeCache};
+use super::replies::ErrorReply;
 use super::upstream::Upstream;
 use crate::connect::{Endpoint, cause, is_connection_lost};
 use crate::servers::Servers;
@@ -32,19 +32,19 @@ pub struct ServerOptions {
     pub accounts: BTreeMap<String, String>,
     /// If set, clients on other machines must use TLS.
     pub tls: Option<Arc<ServerConfig>>,
-    pub rights: GrantedRights,
+    pub rights: PrivilegeCache,
 }
 
 pub(super) struct ServerContext {
     pub options: ServerOptions,
     pub clients: Clients,
     /// Why the database rejected an account at the last check.
-    pub refusal: Board<Option<String>>,
+    pub refusal: SharedCell<Option<String>>,
 }
 
 impl ServerContext {
     pub fn new(options: ServerOptions) -> ServerContext {
-        ServerContext { options, clients: Clients::default(), refusal: Board::default() }
+        ServerContext { options, clients: Clients::default(), refusal: SharedCell::default() }
     }
 
     pub fn newest(&self) -> Option<ArchiveFile> {
@@ -61,7 +61,7 @@ impl ServerContext {
         user: &str,
         server_id: u32,
         traits: &SessionTraits,
-    ) -> Result<Option<Upstream>, Refused> {
+    ) -> Result<Option<Upstream>, ErrorReply> {
         let ServerOptions { servers, accounts, rights, .. } = &self.options;
         let opening = async {
             let Ok(endpoint) = servers.with_id(server_id).await else { return Ok(None) };
@@ -74,15 +74,15 @@ impl ServerContext {
                 // For an unknown account, MySQL may request any authentication plugin, which causes a driver
                 // error.
                 let refused = match error {
-                    Error::Server(_) => Refused::from(error),
-                    other => Refused::new(
+                    Error::Server(_) => ErrorReply::from(error),
+                    other => ErrorReply::new(
                         1045,
                         "28000",
                         format!("Access denied for user '{user}': {}", cause(&other)),
                     ),
                 };
                 if !refused.is_of_the_schema() {
-                    BinlogRight::ALL.into_iter().for_each(|right| rights.note(user, right, false));
+                    BinlogPrivilege::ALL.into_iter().for_each(|right| rights.note(user, right, false));
                 }
                 Err(refused)
             }
@@ -95,19 +95,19 @@ impl ServerContext {
 
     /// Refreshes the cached privileges of all accounts, which apply while the database is down. Returns false
     /// if it is down now.
-    pub async fn ask_for_rights(&self) -> bool {
+    pub async fn refresh_privileges(&self) -> bool {
         let Some(newest) = self.newest() else { return false };
         let mut refusal = None;
         for user in self.options.accounts.keys() {
             match self.log_in(user, newest.server.server_id, &SessionTraits::default()).await {
                 Ok(None) => return false,
                 Ok(Some(mut upstream)) => {
-                    for right in BinlogRight::ALL {
+                    for right in BinlogPrivilege::ALL {
                         let _ = self.options.rights.require(user, right, Some(&mut upstream)).await;
                     }
                     upstream.quit().await;
                 }
-                Err(Refused { message, .. }) => {
+                Err(ErrorReply { message, .. }) => {
                     refusal = Some(format!(
                         "the database rejects logins of {user} from this node: {message}; run `weft check` \
                          on this node"

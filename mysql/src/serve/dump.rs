@@ -5,16 +5,16 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 use weft_actors::archive::reader::{ArchiveReadError, ArchiveReader, ReadProgress};
 use weft_actors::metrics;
-use weft_core::archive::listing::ReaderBound;
-use weft_core::binlog::events::Events;
-use weft_core::flavour::Flavour;
-use weft_core::serve::terms::{ClientGtids, DumpError, DumpTerms};
+use weft_core::capture::binlog::event_batch::Events;
+use weft_core::common::flavour::Flavour;
+use weft_core::outputs::archive::listing::ReaderBound;
+use weft_core::outputs::serve::options::{ClientGtids, DumpError, DumpOptions};
 
-use super::answers::AHEAD_MAX;
 use super::clients::{ClientEntry, SessionEnd};
 use super::context::ServerOptions;
+use super::local_queries::AHEAD_MAX;
 use super::promotion::PromotionGuard;
-use super::replies::{self, AUTOCOMMIT, ClientPackets, Refused};
+use super::replies::{self, AUTOCOMMIT, ClientPackets, ErrorReply};
 use crate::wire::OK;
 
 /// A client that reads nothing for this long is disconnected.
@@ -22,21 +22,21 @@ const STALL_MAX: Duration = Duration::from_secs(2 * 3_600);
 /// The header of each event in a semi-synchronous dump. It requests no acknowledgement.
 const SEMI_SYNC: [u8; 3] = [OK, 0xef, 0];
 
-impl From<DumpError> for Refused {
-    fn from(error: DumpError) -> Refused {
-        Refused::new(1236, "HY000", error.to_string())
+impl From<DumpError> for ErrorReply {
+    fn from(error: DumpError) -> ErrorReply {
+        ErrorReply::new(1236, "HY000", error.to_string())
     }
 }
 
 /// The error for a dump that the same replica has replaced. Without it, two replicas with one id would end
 /// each other's dumps for ever.
-fn replaced(flavour: Flavour) -> Refused {
+fn replaced(flavour: Flavour) -> ErrorReply {
     match flavour {
         Flavour::MariaDb => {
-            Refused::new(4052, "HY000", "A slave with the same server_id is already connected")
+            ErrorReply::new(4052, "HY000", "A slave with the same server_id is already connected")
         }
         Flavour::MySql => {
-            Refused::new(1236, "HY000", "A replica with the same server_uuid/server_id has connected")
+            ErrorReply::new(1236, "HY000", "A replica with the same server_uuid/server_id has connected")
         }
     }
 }
@@ -45,13 +45,13 @@ fn replaced(flavour: Flavour) -> Refused {
 /// The error to send to the client.
 pub(super) async fn send(
     options: &ServerOptions,
-    terms: DumpTerms,
+    terms: DumpOptions,
     client: &mut ClientPackets,
     entry: &mut ClientEntry,
-) -> Result<(), Refused> {
+) -> Result<(), ErrorReply> {
     let is_primary_down = terms.primary.is_none();
     match stream(options, terms, client, entry).await {
-        Err(ArchiveReadError::Dump(error)) if is_primary_down && error.hangs_on_the_primary() => Ok(()),
+        Err(ArchiveReadError::Dump(error)) if is_primary_down && error.depends_on_primary() => Ok(()),
         Err(ArchiveReadError::Dump(error)) => {
             metrics::ARCHIVE_REFUSALS.counter(&[("database", &options.instance)]).increment(1);
             tracing::warn!(instance = options.instance, session = entry.id, %error,
@@ -67,11 +67,11 @@ pub(super) async fn send(
 
 async fn stream(
     options: &ServerOptions,
-    terms: DumpTerms,
+    terms: DumpOptions,
     client: &mut ClientPackets,
     entry: &mut ClientEntry,
 ) -> Result<(), ArchiveReadError> {
-    let DumpTerms { ends, heartbeat, is_semi_sync, .. } = terms;
+    let DumpOptions { ends, heartbeat, is_semi_sync, .. } = terms;
     let bound =
         if ends || terms.gtids != ClientGtids::None { ReaderBound::Primary } else { ReaderBound::Shared };
     let mut guard = PromotionGuard::begin(options).await?;
@@ -89,7 +89,7 @@ async fn stream(
             reader.dump().heartbeat(&mut events);
         }
         if !events.is_empty() {
-            events.iter().for_each(|event| client.queue_behind(head, event));
+            events.iter().for_each(|event| client.queue_with_head(head, event));
             if !matches!(timeout(STALL_MAX, client.flush()).await, Ok(Ok(()))) {
                 return Ok(());
             }

@@ -12,12 +12,12 @@ use mysql_common::scramble::{scramble_native, scramble_sha256};
 use rand::Rng;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
-use weft_core::archive::file::ServerFacts;
-use weft_core::flavour::Flavour;
-use weft_core::serve::request::{ClientLogin, Greeted};
+use weft_core::common::flavour::Flavour;
+use weft_core::outputs::archive::file::ServerFacts;
+use weft_core::outputs::serve::request::{ClientLogin, HandshakeResponse};
 
 use super::context::ServerOptions;
-use super::replies::{AUTOCOMMIT, ClientPackets, Refused};
+use super::replies::{AUTOCOMMIT, ClientPackets, ErrorReply};
 use crate::connect::{Endpoint, cause};
 use crate::wire::{END, Packets, WireSession, WireStream};
 
@@ -77,30 +77,30 @@ impl Greeting<'_> {
     pub async fn exchange(
         &self,
         tcp: TcpStream,
-    ) -> Result<(ClientPackets, Result<ClientLogin, Refused>), Error> {
+    ) -> Result<(ClientPackets, Result<ClientLogin, ErrorReply>), Error> {
         // The nonce is printable, because some clients treat it as a string.
         let nonce: [u8; 20] = std::array::from_fn(|_| rand::rng().random_range(b'%'..=b'~'));
         let mut packets = Packets::new(Box::new(tcp) as Box<dyn WireStream>).up_to(LOGIN_BYTES_MAX);
         packets.write(&self.packet(&nonce)).await?;
-        let (mut greeted, mut is_secure) = (Greeted::parse(packets.read_alone().await?), false);
-        if let (Ok(Greeted::WantsTls), Some(tls)) = (&greeted, &self.options.tls) {
+        let (mut greeted, mut is_secure) = (HandshakeResponse::parse(packets.read_alone().await?), false);
+        if let (Ok(HandshakeResponse::WantsTls), Some(tls)) = (&greeted, &self.options.tls) {
             let accepting = packets.over(async |tcp| {
                 let tls = TlsAcceptor::from(tls.clone()).accept(tcp).await.map_err(IoError::Io)?;
                 Ok(Box::new(tls) as Box<dyn WireStream>)
             });
             packets = accepting.await?.up_to(LOGIN_BYTES_MAX);
-            (greeted, is_secure) = (Greeted::parse(packets.read().await?), true);
+            (greeted, is_secure) = (HandshakeResponse::parse(packets.read().await?), true);
         }
         let login = match greeted {
-            Ok(Greeted::Login(_)) if !is_secure && !self.from.ip().to_canonical().is_loopback() => {
-                Err(Refused::new(
+            Ok(HandshakeResponse::Login(_)) if !is_secure && !self.from.ip().to_canonical().is_loopback() => {
+                Err(ErrorReply::new(
                     3159,
                     "HY000",
                     "Connections to Weft's binlog server from other machines must use TLS",
                 ))
             }
-            Ok(Greeted::Login(login)) => self.prove(&mut packets, login, &nonce).await?,
-            Ok(Greeted::WantsTls) | Err(_) => Err(Refused::new(1043, "08S01", "Bad handshake")),
+            Ok(HandshakeResponse::Login(login)) => self.prove(&mut packets, login, &nonce).await?,
+            Ok(HandshakeResponse::WantsTls) | Err(_) => Err(ErrorReply::new(1043, "08S01", "Bad handshake")),
         };
         Ok((packets, login))
     }
@@ -142,7 +142,7 @@ impl Greeting<'_> {
         packets: &mut ClientPackets,
         mut login: ClientLogin,
         nonce: &[u8; 20],
-    ) -> Result<Result<ClientLogin, Refused>, Error> {
+    ) -> Result<Result<ClientLogin, ErrorReply>, Error> {
         let plugin = match login.plugin.as_deref() {
             // Some clients use the greeting's plugin without naming it.
             None | Some("") if login.proof.len() == SHA2_PROOF_BYTES => SHA2,
@@ -168,7 +168,7 @@ impl Greeting<'_> {
                 (&login.user, self.from.ip(), if proof.is_empty() { "NO" } else { "YES" });
             let denied =
                 format!("Access denied for user '{user}'@'{host}' (using password: {using}){AT_WEFT}");
-            return Ok(Err(Refused::new(1045, "28000", denied)));
+            return Ok(Err(ErrorReply::new(1045, "28000", denied)));
         }
         if plugin == SHA2 && !proof.is_empty() {
             packets.queue(&SHA2_FAST);

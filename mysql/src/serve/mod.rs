@@ -6,22 +6,22 @@
 //! | `session` | Runs one client's commands. |
 //! | `greeting` | Negotiates TLS and authenticates the client. |
 //! | `upstream` | Forwards commands over the client's own database session. |
-//! | `rights` | Checks the account's privileges at the database. |
-//! | `answers` | Replies to statements about the binlog. |
+//! | `privileges` | Checks the account's privileges at the database. |
+//! | `local_queries` | Replies to statements about the binlog. |
 //! | `dump` | Sends binlog events. |
 //! | `promotion` | Withholds events that a promoted replica lacks. |
 //! | `replies` | Encodes reply packets. |
 //! | `clients` | Lists all sessions. |
 //! | `context` | Holds the state that sessions share. |
 
-mod answers;
 mod clients;
 mod context;
 mod dump;
 mod greeting;
+mod local_queries;
+mod privileges;
 mod promotion;
 mod replies;
-mod rights;
 mod session;
 mod upstream;
 
@@ -37,7 +37,7 @@ use weft_actors::task;
 use context::ServerContext;
 pub use context::ServerOptions;
 pub use greeting::is_binlog_server;
-pub use rights::{BinlogRight, GrantedRights, rights_at};
+pub use privileges::{BinlogPrivilege, PrivilegeCache, privileges_at};
 
 /// How often cached privileges are refreshed. A privilege that was revoked longer ago than this is not
 /// honoured if the database then goes down.
@@ -58,7 +58,7 @@ impl BinlogServer {
         let context = self.0.clone();
         task::spawn_in(&mut sessions, async move {
             loop {
-                sleep(if context.ask_for_rights().await { RIGHTS_FOR } else { AGAIN_AFTER }).await;
+                sleep(if context.refresh_privileges().await { RIGHTS_FOR } else { AGAIN_AFTER }).await;
             }
         });
         loop {

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 use weft_actors::archive::reader::ArchiveReadError;
-use weft_core::binlog::primary::Promotion;
+use weft_core::capture::binlog::primary::Promotion;
 
-use super::answers::AHEAD_MAX;
 use super::context::ServerOptions;
+use super::local_queries::AHEAD_MAX;
 
 /// How long such evidence is trusted.
 const TRUSTED_FOR: Duration = Duration::from_millis(100);

@@ -18,20 +18,20 @@ pub(super) type ClientPackets = Packets<Box<dyn WireStream>>;
 
 /// An error packet.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Refused {
+pub(super) struct ErrorReply {
     pub code: u16,
     pub state: String,
     pub message: String,
 }
 
-impl Refused {
-    pub fn new(code: u16, state: &str, message: impl Into<String>) -> Refused {
-        Refused { code, state: state.to_owned(), message: message.into() }
+impl ErrorReply {
+    pub fn new(code: u16, state: &str, message: impl Into<String>) -> ErrorReply {
+        ErrorReply { code, state: state.to_owned(), message: message.into() }
     }
 
     /// A temporary error (`ER_SERVER_SHUTDOWN`), after which drivers and replicas reconnect.
-    pub fn for_now(message: impl Into<String>) -> Refused {
-        Refused::new(1053, "08S01", message)
+    pub fn for_now(message: impl Into<String>) -> ErrorReply {
+        ErrorReply::new(1053, "08S01", message)
     }
 
     /// Whether this error ends the session.
@@ -55,13 +55,15 @@ impl Refused {
     }
 }
 
-impl From<Error> for Refused {
-    fn from(error: Error) -> Refused {
+impl From<Error> for ErrorReply {
+    fn from(error: Error) -> ErrorReply {
         match error {
             Error::Server(server) => {
-                Refused { code: server.code, state: server.state, message: server.message }
+                ErrorReply { code: server.code, state: server.state, message: server.message }
             }
-            other => Refused::for_now(format!("Weft lost its connection to the database: {}", cause(&other))),
+            other => {
+                ErrorReply::for_now(format!("Weft lost its connection to the database: {}", cause(&other)))
+            }
         }
     }
 }

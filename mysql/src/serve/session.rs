@@ -10,20 +10,20 @@ use mysql_async::consts::CapabilityFlags;
 use mysql_async::{DriverError, Error};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
-use weft_core::archive::file::ArchiveFile;
-use weft_core::flavour::Flavour;
-use weft_core::serve::primary::PrimaryGtids;
-use weft_core::serve::request::{ClientCommand, DumpCommand, ReplyShape};
-use weft_core::serve::statement::{ClientStatement, SourceValue};
-use weft_core::serve::terms::{ClientGtids, DumpTerms};
+use weft_core::common::flavour::Flavour;
+use weft_core::outputs::archive::file::ArchiveFile;
+use weft_core::outputs::serve::options::{ClientGtids, DumpOptions};
+use weft_core::outputs::serve::primary::PrimaryGtids;
+use weft_core::outputs::serve::request::{ClientCommand, DumpCommand, ReplyShape};
+use weft_core::outputs::serve::statement::{ClientStatement, SourceValue};
 
-use super::answers::{OwnAnswers, renamed};
-use super::clients::{Attachment, ClientEntry, SessionEnd};
+use super::clients::{ClientEntry, DumpInfo, SessionEnd};
 use super::context::ServerContext;
 use super::dump;
 use super::greeting::{Greeting, PASSED_ON};
-use super::replies::{self, AUTOCOMMIT, ClientPackets, Refused};
-use super::rights::BinlogRight;
+use super::local_queries::{LocalQueries, renamed};
+use super::privileges::BinlogPrivilege;
+use super::replies::{self, AUTOCOMMIT, ClientPackets, ErrorReply};
 use super::upstream::Upstream;
 use crate::wire::{Packets, SessionTraits};
 
@@ -34,7 +34,7 @@ const COMMAND_BYTES_MAX: usize = 64 << 20;
 /// More than twice as many user variables as any known client sets.
 const VARIABLES_MAX: usize = 32;
 /// How long a session that is ending may take to send its last packet.
-const LAST_WORDS_WITHIN: Duration = Duration::from_secs(1);
+const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) async fn serve(context: Arc<ServerContext>, tcp: TcpStream, from: SocketAddr) {
     let _ = tcp.set_nodelay(true);
@@ -42,13 +42,13 @@ pub(super) async fn serve(context: Arc<ServerContext>, tcp: TcpStream, from: Soc
         (Some(entry), Some(newest)) => (entry, newest),
         (entry, _) => {
             let empty = || {
-                Refused::for_now(format!(
+                ErrorReply::for_now(format!(
                     "the binlog archive of {} is still empty on this Weft node",
                     context.options.instance
                 ))
             };
             let refused =
-                entry.map_or_else(|| Refused::new(1040, "08004", "Too many connections"), |_| empty());
+                entry.map_or_else(|| ErrorReply::new(1040, "08004", "Too many connections"), |_| empty());
             let _ = Packets::new(tcp).write(&refused.first_packet()).await;
             return;
         }
@@ -56,7 +56,7 @@ pub(super) async fn serve(context: Arc<ServerContext>, tcp: TcpStream, from: Soc
     let mut end = entry.end.clone();
     let told_to_end = async {
         if end.wait_for(Option::is_some).await.is_ok_and(|end| *end == Some(SessionEnd::Replaced)) {
-            sleep(LAST_WORDS_WITHIN).await;
+            sleep(FINAL_FLUSH_TIMEOUT).await;
         }
     };
     let serving = async {
@@ -106,7 +106,7 @@ impl<'a> ClientSession<'a> {
             let capabilities = CapabilityFlags::from_bits_truncate(login.capabilities) & PASSED_ON;
             let traits =
                 SessionTraits { capabilities, collation: Some(login.collation), schema: login.schema };
-            Ok::<_, Refused>((
+            Ok::<_, ErrorReply>((
                 context.log_in(&login.user, newest.server.server_id, &traits).await?,
                 login.user,
             ))
@@ -150,7 +150,7 @@ impl<'a> ClientSession<'a> {
                 !refused.ends()
             });
             if !goes_on {
-                let _ = timeout(LAST_WORDS_WITHIN, self.client.flush()).await;
+                let _ = timeout(FINAL_FLUSH_TIMEOUT, self.client.flush()).await;
                 break;
             }
         }
@@ -161,7 +161,7 @@ impl<'a> ClientSession<'a> {
 
     /// Returns `None` if the client has disconnected, or its database session has ended and lost its locks
     /// and snapshot.
-    async fn next_command(&mut self) -> Result<Option<Vec<u8>>, Refused> {
+    async fn next_command(&mut self) -> Result<Option<Vec<u8>>, ErrorReply> {
         let upstream_ended = async {
             match &mut self.upstream {
                 Some(upstream) => upstream.ended().await,
@@ -171,7 +171,7 @@ impl<'a> ClientSession<'a> {
         tokio::select! {
             command = self.client.read_command() => match command {
                 Err(Error::Driver(DriverError::PacketTooLarge)) => {
-                    Err(Refused::new(1153, "08S01", "Got a packet bigger than 'max_allowed_packet' bytes"))
+                    Err(ErrorReply::new(1153, "08S01", "Got a packet bigger than 'max_allowed_packet' bytes"))
                 }
                 command => Ok(command.ok().map(|command| command.to_vec())),
             },
@@ -180,8 +180,8 @@ impl<'a> ClientSession<'a> {
     }
 
     /// Runs a command and queues the reply. Returns false if the session ends with it.
-    async fn carry_out(&mut self, packet: &[u8]) -> Result<bool, Refused> {
-        let malformed = |_| Refused::new(1835, "HY000", "Malformed communication packet");
+    async fn carry_out(&mut self, packet: &[u8]) -> Result<bool, ErrorReply> {
+        let malformed = |_| ErrorReply::new(1835, "HY000", "Malformed communication packet");
         match ClientCommand::parse(packet).map_err(malformed)? {
             ClientCommand::Quit => return Ok(false),
             ClientCommand::Dump(command) => {
@@ -195,7 +195,7 @@ impl<'a> ClientSession<'a> {
                 ClientStatement::Other | ClientStatement::Set { others: true, .. } => {
                     self.pass(packet, ReplyShape::Prepared).await?;
                 }
-                _ => Err(Refused::new(
+                _ => Err(ErrorReply::new(
                     1295,
                     "HY000",
                     "This command is not supported in the prepared statement protocol",
@@ -214,12 +214,12 @@ impl<'a> ClientSession<'a> {
                 self.pass_if_up(packet).await?;
             }
             ClientCommand::Passed(shape) => self.pass(packet, shape).await?,
-            ClientCommand::Unoffered => Err(Refused::new(1047, "08S01", "Unknown command"))?,
+            ClientCommand::Unoffered => Err(ErrorReply::new(1047, "08S01", "Unknown command"))?,
         }
         Ok(true)
     }
 
-    async fn statement(&mut self, statement: ClientStatement, packet: &[u8]) -> Result<(), Refused> {
+    async fn statement(&mut self, statement: ClientStatement, packet: &[u8]) -> Result<(), ErrorReply> {
         if statement.asks_what_is_purged() {
             self.ask_primary().await?;
         }
@@ -243,12 +243,12 @@ impl<'a> ClientSession<'a> {
             }
             ClientStatement::ShowLogs => {
                 let newest =
-                    self.require(BinlogRight::Files).await?.and_then(|name| self.newest.rename(&name));
+                    self.require(BinlogPrivilege::Files).await?.and_then(|name| self.newest.rename(&name));
                 let (answers, client) = self.answers();
                 answers.show_logs(client, newest.as_deref()).await?;
             }
             ClientStatement::ShowEvents(wanted) => {
-                self.require(BinlogRight::Events).await?;
+                self.require(BinlogPrivilege::Events).await?;
                 let (answers, client) = self.answers();
                 answers.show_events(client, &wanted).await?;
             }
@@ -267,15 +267,15 @@ impl<'a> ClientSession<'a> {
         self.client.queue(&replies::ok(self.status()));
     }
 
-    fn answers(&mut self) -> (OwnAnswers<'_>, &mut ClientPackets) {
+    fn answers(&mut self) -> (LocalQueries<'_>, &mut ClientPackets) {
         let (options, id, status) = (&self.context.options, self.entry.id, self.status());
         let (server, primary, variables) = (&self.newest.server, self.primary.as_ref(), &self.variables);
         // A replica refuses a source with its own id, and a former primary may have the id of the instance.
         let server_id = if self.is_database { server.server_id } else { self.newest.instance_server_id() };
-        (OwnAnswers { options, server, server_id, primary, variables, id, status }, &mut self.client)
+        (LocalQueries { options, server, server_id, primary, variables, id, status }, &mut self.client)
     }
 
-    async fn ask_primary(&mut self) -> Result<(), Refused> {
+    async fn ask_primary(&mut self) -> Result<(), ErrorReply> {
         if let Some(upstream) = &mut self.upstream {
             let answer = upstream.value(PrimaryGtids::query(self.newest.server.flavour)).await?;
             self.primary = answer.and_then(|answer| PrimaryGtids::parse(&answer).ok());
@@ -283,15 +283,15 @@ impl<'a> ClientSession<'a> {
         Ok(())
     }
 
-    async fn require(&mut self, right: BinlogRight) -> Result<Option<String>, Refused> {
+    async fn require(&mut self, right: BinlogPrivilege) -> Result<Option<String>, ErrorReply> {
         self.context.options.rights.require(&self.user, right, self.upstream.as_mut()).await
     }
 
-    async fn set(&mut self, assigned: Vec<(String, SourceValue)>) -> Result<(), Refused> {
+    async fn set(&mut self, assigned: Vec<(String, SourceValue)>) -> Result<(), ErrorReply> {
         for (name, value) in assigned {
             match self.answers().0.value(&value).await?.0 {
                 Some(_) if self.variables.len() >= VARIABLES_MAX => {
-                    Err(Refused::new(1041, "HY000", "Too many variables"))?
+                    Err(ErrorReply::new(1041, "HY000", "Too many variables"))?
                 }
                 Some(text) => self.variables.insert(name, text),
                 None => self.variables.remove(&name),
@@ -300,14 +300,14 @@ impl<'a> ClientSession<'a> {
         Ok(())
     }
 
-    async fn pass(&mut self, packet: &[u8], shape: ReplyShape) -> Result<(), Refused> {
+    async fn pass(&mut self, packet: &[u8], shape: ReplyShape) -> Result<(), ErrorReply> {
         let upstream = self.upstream.as_mut().ok_or_else(down)?;
         Ok(upstream.pass(packet, shape, &mut self.client).await?)
     }
 
     /// Forwards a command that only prepares the session. If the database is down, such a command has no
     /// effect and succeeds.
-    async fn pass_if_up(&mut self, packet: &[u8]) -> Result<(), Refused> {
+    async fn pass_if_up(&mut self, packet: &[u8]) -> Result<(), ErrorReply> {
         if self.upstream.is_some() {
             return self.pass(packet, ReplyShape::Results).await;
         }
@@ -317,11 +317,12 @@ impl<'a> ClientSession<'a> {
 
     /// Forwards the request to the database without waiting for the archive, because the client may hold a
     /// lock that would block the archive.
-    async fn show_status(&mut self, packet: &[u8]) -> Result<(), Refused> {
+    async fn show_status(&mut self, packet: &[u8]) -> Result<(), ErrorReply> {
         let of_server =
             self.context.newest().filter(|now| now.server.server_id == self.newest.server.server_id);
-        let of_server = of_server
-            .ok_or_else(|| Refused::for_now("the instance has switched to another primary; connect again"))?;
+        let of_server = of_server.ok_or_else(|| {
+            ErrorReply::for_now("the instance has switched to another primary; connect again")
+        })?;
         let (upstream, rename) =
             (self.upstream.as_mut().ok_or_else(down)?, |row: &[u8]| renamed(row, &of_server));
         Ok(upstream.pass_changing(packet, ReplyShape::Results, &mut self.client, &rename).await?)
@@ -329,9 +330,9 @@ impl<'a> ClientSession<'a> {
 
     /// `KILL` is never forwarded. The client knows only Weft's session ids, which could name an unrelated
     /// session at the database.
-    fn kill(&mut self, id: Option<u64>) -> Result<(), Refused> {
+    fn kill(&mut self, id: Option<u64>) -> Result<(), ErrorReply> {
         let id = id.ok_or_else(|| {
-            Refused::new(
+            ErrorReply::new(
                 1235,
                 "42000",
                 "Weft's binlog server can kill only its own sessions; use KILL with a session id",
@@ -339,27 +340,27 @@ impl<'a> ClientSession<'a> {
         })?;
         match self.context.clients.kill(id, &self.user) {
             Some(true) => self.done(),
-            Some(false) => Err(Refused::new(1095, "HY000", format!("You are not owner of thread {id}")))?,
-            None => Err(Refused::new(1094, "HY000", format!("Unknown thread id: {id}")))?,
+            Some(false) => Err(ErrorReply::new(1095, "HY000", format!("You are not owner of thread {id}")))?,
+            None => Err(ErrorReply::new(1094, "HY000", format!("Unknown thread id: {id}")))?,
         }
         Ok(())
     }
 
-    async fn dump(&mut self, command: DumpCommand) -> Result<(), Refused> {
-        self.require(BinlogRight::Dump).await?;
+    async fn dump(&mut self, command: DumpCommand) -> Result<(), ErrorReply> {
+        self.require(BinlogPrivilege::Dump).await?;
         self.ask_primary().await?;
         if let Some(upstream) = self.upstream.take() {
             upstream.quit().await;
         }
         let (flavour, server_id) = (self.newest.server.flavour, command.server_id);
-        let terms = DumpTerms {
+        let terms = DumpOptions {
             skips_marked: self.skips_marked,
             primary: self.primary.take(),
-            ..DumpTerms::of(flavour, command, &self.variables)?
+            ..DumpOptions::of(flavour, command, &self.variables)?
         };
         let uuid = ["replica_uuid", "slave_uuid"].iter().find_map(|name| self.variables.get(*name)).cloned();
         let (uuid, by_gtid) = (uuid.filter(|_| flavour == Flavour::MySql), terms.gtids != ClientGtids::None);
-        self.entry.attach(Attachment { address: self.address.clone(), server_id, uuid, by_gtid, sent: None });
+        self.entry.attach(DumpInfo { address: self.address.clone(), server_id, uuid, by_gtid, sent: None });
         let (instance, session) = (&self.context.options.instance, self.entry.id);
         tracing::info!(
             instance,
@@ -373,6 +374,6 @@ impl<'a> ClientSession<'a> {
     }
 }
 
-fn down() -> Refused {
-    Refused::for_now("the database is down, so Weft serves only binlog dumps; connect again later")
+fn down() -> ErrorReply {
+    ErrorReply::for_now("the database is down, so Weft serves only binlog dumps; connect again later")
 }

@@ -3,7 +3,7 @@
 
 use mysql_async::Error;
 use mysql_common::io::ParseBuf;
-use weft_core::serve::request::ReplyShape;
+use weft_core::outputs::serve::request::ReplyShape;
 
 use super::replies::{AUTOCOMMIT, ClientPackets};
 use crate::connect::Endpoint;

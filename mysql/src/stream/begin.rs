@@ -6,9 +6,9 @@ use std::time::Duration;
 use mysql_common::packets::Sid;
 use mysql_common::packets::binlog_request::BinlogRequest;
 use weft_actors::ports::{SourceError, StreamFrom};
-use weft_core::flavour::Flavour;
-use weft_core::gtid::GtidPosition;
-use weft_core::stop::StopCode;
+use weft_core::common::flavour::Flavour;
+use weft_core::common::gtid::GtidPosition;
+use weft_core::common::stop::StopCode;
 
 use super::failure::broken;
 use super::{ReplicaId, SEEK_MAX, SILENCE_MAX, within};

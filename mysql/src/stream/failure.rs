@@ -3,7 +3,7 @@
 
 use mysql_async::{DriverError, Error, ServerError};
 use weft_actors::ports::SourceError;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::connect::{Endpoint, cause, is_connection_lost};
 use crate::schema::account;

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use mysql_async::{Error, Row};
-use weft_core::flavour::Flavour;
-use weft_core::tables::TableName;
+use weft_core::common::flavour::Flavour;
+use weft_core::common::tables::TableName;
 
-use crate::ask::Ask;
+use crate::checked_query::CheckedQuery;
 use crate::conn::Conn;
 use crate::grants::Grants;
 

@@ -21,7 +21,7 @@ const UTF8MB4_GENERAL_CI: u8 = 45;
 /// The first byte of an `AuthMoreData` packet, and the status bytes that may follow it.
 const MORE: u8 = 0x01;
 const SHA2_KNOWN: u8 = 0x03;
-const SHA2_TELL: u8 = 0x04;
+const SHA2_FULL_AUTH: u8 = 0x04;
 /// Asks for the server's public key.
 const SHA2_KEY: u8 = 0x02;
 
@@ -184,7 +184,7 @@ async fn authenticate(
                 packets.write(&plugin.proof(&endpoint.password, &nonce)).await?;
             }
             [MORE, SHA2_KNOWN] if plugin == Plugin::Sha2 => {}
-            [MORE, SHA2_TELL] if plugin == Plugin::Sha2 => {
+            [MORE, SHA2_FULL_AUTH] if plugin == Plugin::Sha2 => {
                 let password = [endpoint.password.as_bytes(), b"\0"].concat();
                 let told = if is_secure { password } else { sealed(packets, password, &nonce).await? };
                 packets.write(&told).await?;

@@ -35,7 +35,7 @@ pub(crate) struct Packets<L> {
     /// The received part of the current packet, if it did not arrive in one piece.
     packet: Vec<u8>,
     chunk: Option<Chunk>,
-    given: Given,
+    given: ReturnedPacket,
     /// The maximum size of an incoming packet.
     bytes_max: usize,
     /// Queued and not sent yet.
@@ -44,7 +44,7 @@ pub(crate) struct Packets<L> {
 
 /// Where the packet that was last returned is stored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-enum Given {
+enum ReturnedPacket {
     #[default]
     Nowhere,
     /// In this many bytes at the front of the input.
@@ -67,7 +67,7 @@ impl<L: WireStream> Packets<L> {
             input: BytesMut::new(),
             packet: Vec::new(),
             chunk: None,
-            given: Given::Nowhere,
+            given: ReturnedPacket::Nowhere,
             bytes_max: PACKET_BYTES_MAX,
             output: Vec::new(),
         }
@@ -105,13 +105,13 @@ impl<L: WireStream> Packets<L> {
                 None if self.input.len() >= HEADER_BYTES => self.chunk = Some(self.begin_chunk()?),
                 // Nearly all packets arrive whole, and need no copying.
                 Some(Chunk { left, is_last: true }) if self.packet.is_empty() && self.input.len() >= left => {
-                    (self.chunk, self.given) = (None, Given::Input(left));
+                    (self.chunk, self.given) = (None, ReturnedPacket::Input(left));
                     return Ok(&mut self.input[..left]);
                 }
                 Some(Chunk { left: 0, is_last }) => {
                     self.chunk = None;
                     if is_last {
-                        self.given = Given::Packet;
+                        self.given = ReturnedPacket::Packet;
                         return Ok(&mut self.packet);
                     }
                 }
@@ -140,7 +140,7 @@ impl<L: WireStream> Packets<L> {
         self.link.read_exact(&mut self.input).await.map_err(broken)?;
         self.packet = vec![0; self.begin_chunk()?.left];
         self.link.read_exact(&mut self.packet).await.map_err(broken)?;
-        self.given = Given::Packet;
+        self.given = ReturnedPacket::Packet;
         Ok(&self.packet)
     }
 
@@ -152,9 +152,9 @@ impl<L: WireStream> Packets<L> {
     /// Forgets the packet that was handed out last.
     fn release(&mut self) {
         match mem::take(&mut self.given) {
-            Given::Nowhere => {}
-            Given::Input(bytes) => self.input.advance(bytes),
-            Given::Packet => self.packet = Vec::new(),
+            ReturnedPacket::Nowhere => {}
+            ReturnedPacket::Input(bytes) => self.input.advance(bytes),
+            ReturnedPacket::Packet => self.packet = Vec::new(),
         }
     }
 
@@ -199,11 +199,11 @@ impl<L: WireStream> Packets<L> {
 
     /// Queues a packet for the next [`flush`](Self::flush).
     pub(crate) fn queue(&mut self, packet: &[u8]) {
-        self.queue_behind(&[], packet);
+        self.queue_with_head(&[], packet);
     }
 
     /// Queues a packet that consists of a short `head` followed by `rest`.
-    pub(crate) fn queue_behind(&mut self, mut head: &[u8], mut rest: &[u8]) {
+    pub(crate) fn queue_with_head(&mut self, mut head: &[u8], mut rest: &[u8]) {
         loop {
             let (chunk, behind) = rest.split_at(rest.len().min(CHUNK_BYTES_MAX - head.len()));
             let length = head.len() + chunk.len();
@@ -276,7 +276,7 @@ mod tests {
     async fn an_event_that_fills_a_chunk_with_its_head_is_followed_by_an_empty_one() {
         let (near, far) = duplex(1 << 30);
         let (mut sender, mut reader) = (Packets::new(near), Packets::new(far));
-        sender.queue_behind(&[0], &vec![7; CHUNK_BYTES_MAX - 1]);
+        sender.queue_with_head(&[0], &vec![7; CHUNK_BYTES_MAX - 1]);
         assert_eq!(sender.queued(), CHUNK_BYTES_MAX + 2 * HEADER_BYTES);
         sender.write(b"next").await.expect("the other end is open");
         assert_eq!(

@@ -23,7 +23,7 @@ pub(super) const RECORD_BATCH_BYTES_MAX: usize = 900_000;
 /// a successor blocks consumers.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(120);
 /// How often a wait checks whether its caller is still waiting.
-pub(super) const GLANCE: Duration = Duration::from_millis(50);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Returns whether the caller has stopped waiting.
 pub(super) type Abandoned<'a> = &'a dyn Fn() -> bool;
@@ -221,12 +221,15 @@ impl Listener {
         self.reports.lock().expect("nothing panics with the lock")
     }
 
-    /// Waits up to [`GLANCE`] until `settled` messages have been delivered, or one has failed.
+    /// Waits up to [`POLL_INTERVAL`] until `settled` messages have been delivered, or one has failed.
     pub fn reports_at(&self, settled: u64) -> MutexGuard<'_, Reports> {
         let mut reports = self.reports();
         reports.awaited = settled;
         let waits = |reports: &mut Reports| reports.settled < settled && reports.undelivered.is_none();
-        self.changed.wait_timeout_while(reports, GLANCE, waits).expect("nothing panics with the lock").0
+        self.changed
+            .wait_timeout_while(reports, POLL_INTERVAL, waits)
+            .expect("nothing panics with the lock")
+            .0
     }
 }
 

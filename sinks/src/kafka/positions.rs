@@ -11,7 +11,7 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 use rdkafka::{Message as _, Offset, TopicPartitionList};
 
-use super::client::{Abandoned, GLANCE, KafkaSettings, Listener};
+use super::client::{Abandoned, KafkaSettings, Listener, POLL_INTERVAL};
 use crate::error::SinkError;
 
 /// How many offsets are read first. Each further attempt goes eight times as far back.
@@ -112,7 +112,7 @@ impl PositionLog for PositionsTopic<'_> {
             .map_err(|error| self.failure(&error))?;
         let (mut last, mut moved) = (None, Instant::now());
         while !self.is_late(moved) {
-            match self.committed.poll(GLANCE) {
+            match self.committed.poll(POLL_INTERVAL) {
                 Some(Ok(record)) => {
                     moved = Instant::now();
                     // Another cluster may have a feed of the same name.
@@ -143,7 +143,7 @@ impl PositionLog for PositionsTopic<'_> {
                 self.settings.positions_topic
             )));
         }
-        thread::sleep(GLANCE);
+        thread::sleep(POLL_INTERVAL);
         Ok(())
     }
 }

@@ -11,7 +11,8 @@ use rdkafka::message::{Header, OwnedHeaders};
 use rdkafka::producer::{BaseRecord, Producer, PurgeConfig, ThreadedProducer};
 
 use super::client::{
-    Abandoned, GLANCE, KafkaSettings, Listener, MESSAGE_BYTES_MAX, RECORD_BATCH_BYTES_MAX, is_consequence,
+    Abandoned, KafkaSettings, Listener, MESSAGE_BYTES_MAX, POLL_INTERVAL, RECORD_BATCH_BYTES_MAX,
+    is_consequence,
 };
 use super::positions;
 use crate::error::SinkError;
@@ -21,7 +22,7 @@ use crate::{Message, timeout_for};
 /// may have another address that works.
 const REFUSING_MAX: Duration = Duration::from_secs(2);
 /// The time limit for cleaning up after a failure. The next owner aborts the transaction anyway.
-const TIDYING_MAX: Duration = Duration::from_secs(2);
+const CLEANUP_MAX: Duration = Duration::from_secs(2);
 /// Identifies the progress record in delivery reports, in place of a message's index.
 const PROGRESS: usize = usize::MAX;
 
@@ -47,7 +48,7 @@ impl FeedProducer {
     /// Waits for the first response of a broker.
     pub fn reach(&self, abandoned: Abandoned) -> Result<(), SinkError> {
         let began = Instant::now();
-        while self.producer.client().fetch_cluster_id(GLANCE).is_none() {
+        while self.producer.client().fetch_cluster_id(POLL_INTERVAL).is_none() {
             let reports = self.producer.context().reports();
             let hopeless = reports.login_refused.is_some()
                 || (reports.all_brokers_down && began.elapsed() > REFUSING_MAX);
@@ -122,7 +123,7 @@ impl FeedProducer {
         self.await_settled(self.sent, &[], abandoned)?;
         // The last report arrives just before librdkafka counts it, and a commit that finds one outstanding
         // sleeps for 100 ms.
-        self.await_empty_queue(GLANCE);
+        self.await_empty_queue(POLL_INTERVAL);
         self.producer.commit_transaction(self.settings.timeout).map_err(|error| self.failure(&error, &[]))?;
         self.in_transaction = false;
         Ok(())
@@ -135,7 +136,7 @@ impl FeedProducer {
     /// Aborts an open transaction, which would block `read_committed` consumers.
     pub fn abort(&self) {
         if self.in_transaction {
-            let _ = self.producer.abort_transaction(TIDYING_MAX);
+            let _ = self.producer.abort_transaction(CLEANUP_MAX);
         }
     }
 
@@ -229,7 +230,7 @@ impl FeedProducer {
     /// error.
     fn failure(&self, error: &KafkaError, messages: &[Message]) -> SinkError {
         self.forget_unsent();
-        self.await_empty_queue(TIDYING_MAX);
+        self.await_empty_queue(CLEANUP_MAX);
         let undelivered = self.producer.context().reports().undelivered;
         match (undelivered.filter(|(_, code)| !is_consequence(*code)), self.producer.client().fatal_error()) {
             (Some((index, code)), _) => self.undelivered(index, code, messages),

@@ -21,7 +21,7 @@ use lapin::{
 };
 
 use crate::error::{Broker, SinkError};
-use crate::socket::{self, Hangup};
+use crate::socket::{self, ShutdownOnDrop};
 use crate::url::SinkUrl;
 use crate::{Message, Publisher, SinkOptions, timeout_for};
 
@@ -40,7 +40,7 @@ pub(crate) struct RabbitMqPublisher {
     exchange: Exchange,
     channel: Channel,
     /// This is `None` only while the publisher is being dropped.
-    line: Option<(Connection, Hangup)>,
+    line: Option<(Connection, ShutdownOnDrop)>,
     /// A batch was begun and not confirmed.
     unfinished: bool,
     /// The routing keys whose last message was accepted by a queue.

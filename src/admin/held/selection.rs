@@ -7,15 +7,15 @@ use actix_web::http::StatusCode;
 use actix_web::{HttpResponse, web};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
-use weft_core::hold::waiting::WayOut;
-use weft_core::site::audit::AuditEffect;
+use weft_core::apply::hold::release::WayOut;
+use weft_core::cluster::site::audit::AuditEffect;
 
 use super::{HeldTables, all, await_result, command_for, require_admin, tell};
 use crate::admin::access::Caller;
 use crate::admin::audit::{Change, Outcome, carry_out};
 use crate::admin::problem::Refusal;
-use crate::admin::{AdminState, CommandError, fresh, input};
-use crate::words::counted;
+use crate::admin::{AdminState, CommandError, input, uncached_json};
+use crate::phrases::counted;
 
 /// Changes to pass, taken from the response of `GET /v1/held`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
@@ -153,7 +153,7 @@ pub(in crate::admin) async fn pass_selection(
         Ok::<_, CommandError>(pass(state.as_ref(), &chosen).await)
     };
     let passed = carry_out(&state, &caller, change, work).await?;
-    Ok(fresh(StatusCode::OK, PassedChanges { gone, ..passed.changes }))
+    Ok(uncached_json(StatusCode::OK, PassedChanges { gone, ..passed.changes }))
 }
 
 async fn pass(state: &dyn AdminState, chosen: &[(HeldTables, bool)]) -> PassedSelection {

@@ -3,12 +3,12 @@
 use actix_web::web;
 
 use super::openapi::BodyShape;
-use super::{Served, get, post};
+use super::{ApiRoute, get, post};
 use crate::admin::homes::{self, HomeMap, KeyHome, MisroutedList, MoveBody, MoveResult};
 use crate::config::Role::{Operator, Reader, Viewer};
 
 /// Every token may read the maps, because routers need them.
-pub(super) fn routes() -> Vec<Served> {
+pub(super) fn routes() -> Vec<ApiRoute> {
     vec![
         get("/v1/homes", Reader, || web::to(homes::list), "List the home maps as this site knows them")
             .giving(BodyShape::list_of::<HomeMap>()),

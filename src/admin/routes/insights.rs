@@ -3,13 +3,13 @@
 use actix_web::web;
 
 use super::openapi::BodyShape;
-use super::{Served, get};
+use super::{ApiRoute, get};
 use crate::admin::insights::{self, ChannelTables, InstanceTables, LogLines, NodeMachine};
 use crate::config::Role::{Admin, Viewer};
 use crate::history::report::HistoryReport;
 
 /// Only an admin may see tables outside the channels, or a log, which may contain rows of any table.
-pub(super) fn routes() -> Vec<Served> {
+pub(super) fn routes() -> Vec<ApiRoute> {
     vec![
         get("/v1/history", Viewer, || web::to(insights::history), "Get this node's history of the last day")
             .with_query(&[(

@@ -13,7 +13,7 @@ use utoipa::openapi::{
     ContentBuilder, HttpMethod, InfoBuilder, OpenApi, OpenApiBuilder, PathsBuilder, Ref, RefOr, Required,
 };
 
-use super::{Served, routes};
+use super::{ApiRoute, routes};
 use crate::admin::problem::{PROBLEM_JSON, Problem};
 
 /// The name of the security scheme.
@@ -60,7 +60,7 @@ pub(super) async fn document() -> HttpResponse {
     HttpResponse::Ok().json(describe(routes()))
 }
 
-fn describe(routes: Vec<Served>) -> OpenApi {
+fn describe(routes: Vec<ApiRoute>) -> OpenApi {
     let problem = BodyShape::of::<Problem>();
     let mut parts: BTreeMap<String, RefOr<Schema>> = problem.parts.into_iter().collect();
     let mut paths: BTreeMap<&'static str, PathItemBuilder> = BTreeMap::new();

@@ -3,7 +3,7 @@
 use actix_web::web;
 
 use super::openapi::BodyShape;
-use super::{Served, get, post};
+use super::{ApiRoute, get, post};
 use crate::admin::held::{self, HeldSelection, HeldTables, PassedChanges};
 use crate::admin::migrations::{self, Migration, MigrationProgress, StartMigration};
 use crate::config::Role::{Operator, Viewer};
@@ -11,7 +11,7 @@ use crate::config::Role::{Operator, Viewer};
 /// The longest list of changes to pass, in bytes.
 const SELECTION_BYTES_MAX: usize = 2 << 20;
 
-pub(super) fn routes() -> Vec<Served> {
+pub(super) fn routes() -> Vec<ApiRoute> {
     vec![
         get(
             "/v1/held",

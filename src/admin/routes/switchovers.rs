@@ -3,11 +3,11 @@
 use actix_web::web;
 
 use super::openapi::BodyShape;
-use super::{Served, get, post};
+use super::{ApiRoute, get, post};
 use crate::admin::switchovers::{self, StartSwitchover, SwitchoverView, WritesView};
 use crate::config::Role::{Operator, Viewer};
 
-pub(super) fn routes() -> Vec<Served> {
+pub(super) fn routes() -> Vec<ApiRoute> {
     vec![
         post(
             "/v1/switchovers",

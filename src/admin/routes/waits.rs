@@ -3,12 +3,12 @@
 use actix_web::web;
 
 use super::openapi::BodyShape;
-use super::{Served, get};
+use super::{ApiRoute, get};
 use crate::admin::waits::{self, InstancePosition, Waited};
 use crate::config::Role::Reader;
 
 /// Any token may use them, because applications wait in order to read their own writes.
-pub(super) fn routes() -> Vec<Served> {
+pub(super) fn routes() -> Vec<ApiRoute> {
     vec![
         get(
             "/v1/instances/{name}/position",

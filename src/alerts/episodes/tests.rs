@@ -4,8 +4,8 @@
 use super::*;
 
 struct ModelNode {
-    said: Witness,
-    teller: Teller,
+    said: PeerAlerts,
+    tracker: AlertTracker,
     began: u64,
     symptoms: Vec<Symptom>,
     is_alive: bool,
@@ -26,10 +26,17 @@ impl ModelSites {
     fn new() -> ModelSites {
         let node = |site: &str, number| {
             let node = format!("{site}-{number}");
-            let teller = Teller::new(&node, site, Vec::new());
+            let tracker = AlertTracker::new(&node, site, Vec::new());
             let said =
-                Witness { node, site: site.to_owned(), leads: number == 2, news: AlertNews::default() };
-            ModelNode { said, teller, began: 0, symptoms: Vec::new(), is_alive: true, reaches_receiver: true }
+                PeerAlerts { node, site: site.to_owned(), leads: number == 2, news: AlertNews::default() };
+            ModelNode {
+                said,
+                tracker,
+                began: 0,
+                symptoms: Vec::new(),
+                is_alive: true,
+                reaches_receiver: true,
+            }
         };
         let nodes = ["bj", "gz", "sh"].iter().flat_map(|site| (1..=3).map(move |number| node(site, number)));
         let recipients = vec![Addressee::Email("dba@example.com".to_owned())];
@@ -47,7 +54,8 @@ impl ModelSites {
     fn restart(&mut self, ids: &str) {
         let second = self.second;
         self.change(ids, |node| {
-            node.teller = Teller::new(&node.said.node, &node.said.site, node.said.news.episodes.clone());
+            node.tracker =
+                AlertTracker::new(&node.said.node, &node.said.site, node.said.news.episodes.clone());
             (node.began, node.is_alive, node.symptoms) = (second, true, Vec::new());
         });
     }
@@ -63,14 +71,14 @@ impl ModelSites {
         for _ in 0..seconds {
             self.second += 1;
             let living = self.nodes.iter().filter(|node| node.is_alive);
-            let said: Vec<Witness> = living.map(|node| node.said.clone()).collect();
+            let said: Vec<PeerAlerts> = living.map(|node| node.said.clone()).collect();
             for node in self.nodes.iter_mut().filter(|node| node.is_alive) {
-                let is_heard = |other: &&Witness| {
+                let is_heard = |other: &&PeerAlerts| {
                     let ends = [&*other.site, &*node.said.site];
                     other.node != node.said.node && !self.cut.iter().all(|site| ends.contains(site))
                 };
                 let now = Duration::from_secs(self.second - node.began);
-                node.said.news = node.teller.step(&Surroundings {
+                node.said.news = node.tracker.step(&AlertInputs {
                     leads: node.said.leads,
                     symptoms: &node.symptoms,
                     others: &said.iter().filter(is_heard).cloned().collect::<Vec<_>>(),
@@ -84,7 +92,7 @@ impl ModelSites {
                     .iter()
                     .filter(|to| node.reaches_receiver && self.refused.as_ref() != Some(*to))
                 {
-                    let mut due = node.teller.due(AlertReceiver::Email, now);
+                    let mut due = node.tracker.due(AlertReceiver::Email, now);
                     due.retain(|episode| episode.is_news_to(to));
                     let line = |one: &Episode| {
                         format!(
@@ -96,9 +104,9 @@ impl ModelSites {
                         )
                     };
                     got.extend(due.iter().map(line));
-                    node.teller.told(to, due);
+                    node.tracker.told(to, due);
                 }
-                node.teller.complete_emails(&self.recipients);
+                node.tracker.complete_emails(&self.recipients);
             }
         }
         got
@@ -196,7 +204,7 @@ fn a_refused_recipient_is_tried_until_it_is_accepted_while_the_others_get_each_e
     sites.change("", |node| node.reaches_receiver = node.said.node == "gz-2");
     assert_eq!(sites.run(3), ["gz-2: Resolved WeftChannelStopped sh"]);
     let now = Duration::from_secs(sites.second);
-    assert!(sites.nodes.iter().all(|node| node.teller.due(AlertReceiver::Email, now).is_empty()));
+    assert!(sites.nodes.iter().all(|node| node.tracker.due(AlertReceiver::Email, now).is_empty()));
 }
 
 #[test]

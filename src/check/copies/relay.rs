@@ -8,7 +8,7 @@ use futures::channel::{mpsc, oneshot};
 use futures::future::BoxFuture;
 use serde::Deserialize;
 
-use super::{CheckedSites, PlanQuestion};
+use super::{CheckedSites, PlanRequest};
 use crate::verify::session::{Elsewhere, ReadStatement, SideServer, TextRows};
 
 /// The instance, the query, and the channel for its rows. Each session of a preview has at most one query in
@@ -28,7 +28,7 @@ impl QueryRelay {
         let (sender, queries) = mpsc::unbounded();
         let serving =
             queries.for_each_concurrent(None, move |(instance, statement, reply): Query| async move {
-                let answer = sites.question(&instance, PlanQuestion::Read(statement)).await;
+                let answer = sites.question(&instance, PlanRequest::Read(statement)).await;
                 let answer = answer.map_err(|error| error.to_string());
                 let _ = reply.send(
                     answer.and_then(|rows| TextRows::deserialize(rows).map_err(|error| error.to_string())),

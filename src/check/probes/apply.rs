@@ -1,12 +1,12 @@
 //! Probes for the server settings that prevent or endanger writing to a target.
 
-use super::{PERSIST, Subject};
+use super::{CheckedInstance, PERSIST};
 use crate::check::finding::Finding;
 
 /// The minimum `max_allowed_packet` of a target, in bytes. Smaller batches would be inefficient.
 const PACKET_BYTES_MIN: u64 = 4 << 20;
 
-pub(super) fn read_only(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn read_only(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     if !subject.is_target || facts.takes_weft_writes() {
         return Vec::new();
@@ -19,7 +19,7 @@ pub(super) fn read_only(subject: &Subject<'_>) -> Vec<Finding> {
 }
 
 /// Finds the replica settings that change the effect of row events.
-pub(super) fn unfaithful_replay(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn unsafe_replica_settings(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let mut findings = Vec::new();
     if !subject.is_target {
@@ -59,7 +59,7 @@ pub(super) fn unfaithful_replay(subject: &Subject<'_>) -> Vec<Finding> {
     findings
 }
 
-pub(super) fn small_packets(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn small_packets(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let Some(bytes) = facts.number("max_allowed_packet") else { return Vec::new() };
     if !subject.is_target || bytes >= PACKET_BYTES_MIN {

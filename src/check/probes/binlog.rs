@@ -1,12 +1,12 @@
 //! Probes for the binlog's settings: its format, row images, metadata, filters, GTIDs and retention.
 
-use weft_core::tables::WEFT_SCHEMA;
+use weft_core::common::tables::WEFT_SCHEMA;
 
-use super::{PERSIST, Subject, managed};
+use super::{CheckedInstance, PERSIST, managed};
 use crate::check::finding::Finding;
 
 /// A target needs a binlog too, because the applier reads its position while rows are locked.
-pub(super) fn off_or_not_rows(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn off_or_not_rows(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     if !subject.is_source && !subject.is_target {
         return Vec::new();
@@ -28,7 +28,7 @@ pub(super) fn off_or_not_rows(subject: &Subject<'_>) -> Vec<Finding> {
     vec![Finding::error("binlog-format", &facts.instance, what, fix)]
 }
 
-pub(super) fn row_image_not_full(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn row_image_not_full(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let image = facts.variable("binlog_row_image");
     if !subject.is_source || image.eq_ignore_ascii_case("FULL") {
@@ -41,7 +41,7 @@ pub(super) fn row_image_not_full(subject: &Subject<'_>) -> Vec<Finding> {
 }
 
 /// Changes that arrive by native replication are captured only if the server logs them again.
-pub(super) fn native_changes_not_logged(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn native_changes_not_logged(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let replica = facts.native_sources.as_ref().is_some_and(|sources| !sources.is_empty());
     let logged = facts.is_on("log_slave_updates") || facts.is_on("log_replica_updates");
@@ -55,7 +55,7 @@ pub(super) fn native_changes_not_logged(subject: &Subject<'_>) -> Vec<Finding> {
 }
 
 /// Filters that hide Weft's marks, or a replicated schema.
-pub(super) fn filters(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn filters(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let Some(filters) = &facts.binlog_filters else { return Vec::new() };
     let mut findings = Vec::new();
@@ -79,7 +79,7 @@ pub(super) fn filters(subject: &Subject<'_>) -> Vec<Finding> {
     findings
 }
 
-pub(super) fn metadata_not_full(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn metadata_not_full(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let metadata = facts.variable("binlog_row_metadata");
     if !subject.is_source || metadata.eq_ignore_ascii_case("FULL") {
@@ -94,7 +94,7 @@ pub(super) fn metadata_not_full(subject: &Subject<'_>) -> Vec<Finding> {
 }
 
 /// MySQL's GTIDs are an option. Without them capture finds its place by file and position.
-pub(super) fn no_gtids(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn no_gtids(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let mode = facts.variable("gtid_mode");
     if !subject.is_source || mode.is_empty() || mode.eq_ignore_ascii_case("ON") {
@@ -109,7 +109,7 @@ pub(super) fn no_gtids(subject: &Subject<'_>) -> Vec<Finding> {
     vec![Finding::warning("no-gtid", &facts.instance, what, fix)]
 }
 
-pub(super) fn short_retention(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn short_retention(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let days: f64 = facts.variable("expire_logs_days").parse().unwrap_or(0.0);
     let kept_s = facts.number("binlog_expire_logs_seconds").unwrap_or((days * 86_400.0) as u64);

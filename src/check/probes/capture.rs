@@ -1,16 +1,16 @@
 //! Probes for setups in which capture would read nothing: an unreadable kind of binlog, or table patterns
 //! that match no table.
 
-use weft_core::binlog::resume::split_log_name;
-use weft_core::tables::TableFilter;
+use weft_core::capture::binlog::resume::split_log_name;
+use weft_core::common::tables::TableFilter;
 
-use super::Subject;
+use super::CheckedInstance;
 use crate::check::finding::Finding;
 use crate::config::Channel;
 use weft_mysql::binlog_store;
 
 /// MariaDB 12.3 and later can store the binlog in a storage engine instead of files.
-pub(super) fn binlog_in_engine(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn binlog_in_engine(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let found = binlog_store::objection(facts.variable("binlog_storage_engine"));
     found
@@ -21,7 +21,7 @@ pub(super) fn binlog_in_engine(subject: &Subject<'_>) -> Vec<Finding> {
 
 /// An instance that is only a target just reports its position, so any numeric suffix of the file name is
 /// enough.
-pub(super) fn binlog_in_one_file(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn binlog_in_one_file(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let file = facts
         .binlog_file
@@ -34,7 +34,7 @@ pub(super) fn binlog_in_one_file(subject: &Subject<'_>) -> Vec<Finding> {
 }
 
 /// A misspelled pattern matches nothing, and would otherwise go unnoticed.
-pub(super) fn patterns_without_tables(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn patterns_without_tables(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     // With `start = "copy"`, the second instance's tables are yet to be created.
     let sources = |channel: &Channel| if channel.copies { 1 } else { 2 };

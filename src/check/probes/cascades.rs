@@ -1,19 +1,19 @@
 //! Probes for foreign keys with `CASCADE` or `SET NULL`, on servers that do not log the rows which those
 //! change.
 
-use weft_core::cascade::{CascadeKey, KeyMismatch, mismatches};
-use weft_core::catalog::is_same_column;
-use weft_core::filter::transform::Transforms;
-use weft_core::paste::add_invisible_key;
-use weft_core::tables::TableFilter;
+use weft_core::capture::quoting::add_invisible_key;
+use weft_core::common::catalog::is_same_column;
+use weft_core::common::tables::TableFilter;
+use weft_core::transport::cascade::{CascadeKey, KeyMismatch, mismatches};
+use weft_core::transport::filter::transform::Transforms;
 
-use super::{CheckedDirection, Subject};
+use super::{CheckedDirection, CheckedInstance};
 use crate::check::facts::{InstanceFacts, KeyColumnFacts, TableFacts};
 use crate::check::finding::Finding;
 use crate::config::Feed;
 
 /// The cascades at an end of a two-way channel.
-pub(super) fn two_way(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn two_way(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for channel in subject.channels.iter().filter(|channel| channel.is_two_way()) {
         let found = into_two_way(subject.facts, &channel.tables_at(&subject.facts.instance));

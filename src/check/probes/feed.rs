@@ -1,18 +1,18 @@
 //! Probes for the tables of feeds. These findings never keep a node from starting, because the feed itself
 //! stops or reports the problem.
 
-use weft_core::tables::{TableFilter, quote};
+use weft_core::common::tables::{TableFilter, quote};
 
 use super::transform::{at_source, missing_table};
-use super::{Subject, cascades};
+use super::{CheckedInstance, cascades};
 use crate::check::finding::Finding;
 use crate::config::Feed;
 
-pub(super) fn tables(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn tables(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     subject.feeds.iter().flat_map(|feed| of_feed(subject, feed)).collect()
 }
 
-fn of_feed(subject: &Subject<'_>, feed: &Feed) -> Vec<Finding> {
+fn of_feed(subject: &CheckedInstance<'_>, feed: &Feed) -> Vec<Finding> {
     let (facts, mut findings) = (subject.facts, Vec::new());
     let named = |what: String| format!("feed {}: {what}", feed.name);
     for glob in feed.tables.globs.iter().filter(|glob| !glob.starts_with('!')) {

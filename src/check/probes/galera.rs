@@ -1,14 +1,14 @@
 //! Probes for the nodes of a Galera cluster. Any node can accept writes, and can become the one that Weft
 //! reads.
 
-use weft_core::flavour::Flavour;
+use weft_core::common::flavour::Flavour;
 
-use super::{PERSIST, Subject};
+use super::{CheckedInstance, PERSIST};
 use crate::check::facts::InstanceFacts;
 use crate::check::finding::Finding;
 
 /// The cluster as a whole, and the node that Weft would use.
-pub(super) fn cluster(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn cluster(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     if !facts.is_galera() {
         return Vec::new();
@@ -37,7 +37,7 @@ pub(super) fn cluster(subject: &Subject<'_>) -> Vec<Finding> {
 }
 
 /// Another node of the cluster. `earlier` are the nodes that were checked before it.
-pub(super) fn peer(subject: &Subject<'_>, earlier: &[&InstanceFacts]) -> Vec<Finding> {
+pub(super) fn peer(subject: &CheckedInstance<'_>, earlier: &[&InstanceFacts]) -> Vec<Finding> {
     let (facts, node) = (subject.facts, subject.facts.address());
     let mut findings = node_settings(subject);
     let id = facts.variable("server_id");
@@ -75,7 +75,7 @@ fn gtids_differ(one: &InstanceFacts, other: &InstanceFacts) -> bool {
         || server_id(one).zip(server_id(other)).is_some_and(|(one, other)| one != other)
 }
 
-fn node_settings(subject: &Subject<'_>) -> Vec<Finding> {
+fn node_settings(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let (facts, node) = (subject.facts, subject.facts.address());
     let mut findings = Vec::new();
     if !subject.is_source {
@@ -120,7 +120,7 @@ fn node_settings(subject: &Subject<'_>) -> Vec<Finding> {
 
 /// In a two-way channel, a cascade relies on locks on parent and child rows, and those apply on one node
 /// only.
-fn cascades(subject: &Subject<'_>) -> Vec<Finding> {
+fn cascades(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let mut findings = Vec::new();
     for channel in subject.channels.iter().filter(|channel| channel.is_two_way()) {

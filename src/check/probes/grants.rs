@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use weft_core::ddl::DdlPolicy;
-use weft_core::filter::decide::ConflictRule;
-use weft_core::flavour::Flavour;
-use weft_core::tables::WEFT_SCHEMA;
+use weft_core::capture::ddl::DdlPolicy;
+use weft_core::common::flavour::Flavour;
+use weft_core::common::tables::WEFT_SCHEMA;
+use weft_core::transport::filter::decide::ConflictRule;
 use weft_mysql::grants::Grants;
 
-use super::{Subject, replay};
+use super::{CheckedInstance, replay};
 use crate::check::facts::InstanceFacts;
 use crate::check::finding::Finding;
 
@@ -20,7 +20,7 @@ const OWN: [&str; 6] = ["CREATE", "DROP", "SELECT", "INSERT", "UPDATE", "DELETE"
 /// The same for an `apply` account, which never drops the schema.
 const OWN_TO_APPLY: [&str; 5] = ["CREATE", "SELECT", "INSERT", "UPDATE", "DELETE"];
 
-pub(super) fn missing(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn missing(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     if !subject.is_source && !subject.is_target {
         return Vec::new();
     }
@@ -118,7 +118,7 @@ fn upgrading(facts: &InstanceFacts, grants: &Grants) -> Option<Finding> {
 
 /// Checks the privileges on tables. Tables that the account may not read are absent from the facts, so the
 /// schemas that filters name are checked too.
-fn tables(subject: &Subject<'_>, grants: &Grants, writes: bool) -> Vec<Finding> {
+fn tables(subject: &CheckedInstance<'_>, grants: &Grants, writes: bool) -> Vec<Finding> {
     let facts = subject.facts;
     let wanted = if writes { &SQL[..] } else { &SQL[..1] };
     let mut schemas: BTreeSet<String> =
@@ -127,7 +127,7 @@ fn tables(subject: &Subject<'_>, grants: &Grants, writes: bool) -> Vec<Finding> 
     let whole = schemas.iter().map(|schema| {
         let what =
             format!("the account {} needs {} on the schema {schema}", grants.account, wanted.join(", "));
-        let on = format!("{}.*", weft_core::tables::quote(schema));
+        let on = format!("{}.*", weft_core::common::tables::quote(schema));
         Finding::error("grant-sql", &facts.instance, what, grant(wanted, &on, grants))
     });
     let visible = facts.tables.iter().filter(|table| !schemas.contains(table.name.schema.as_str()));
@@ -165,14 +165,14 @@ fn locking(facts: &InstanceFacts, grants: &Grants) -> Vec<Finding> {
              read its tables, because they use SELECT ... FOR UPDATE",
             grants.account
         );
-        let fix = grant(&["LOCK TABLES"], &format!("{}.*", weft_core::tables::quote(schema)), grants);
+        let fix = grant(&["LOCK TABLES"], &format!("{}.*", weft_core::common::tables::quote(schema)), grants);
         Finding::warning("grant-lock", &facts.instance, what, fix)
     });
     found.collect()
 }
 
 /// Checks the privileges for replicated DDL. Only a grant on the schema covers tables that do not exist yet.
-fn altering(subject: &Subject<'_>, grants: &Grants) -> Vec<Finding> {
+fn altering(subject: &CheckedInstance<'_>, grants: &Grants) -> Vec<Finding> {
     let facts = subject.facts;
     let runs_here = |channel: &&&crate::config::Channel| {
         channel.ddl == DdlPolicy::Replicate && channel.directions.iter().any(|one| one.to == facts.instance)
@@ -187,7 +187,7 @@ fn altering(subject: &Subject<'_>, grants: &Grants) -> Vec<Finding> {
             grants.account,
             lacking.join(", ")
         );
-        let fix = grant(&lacking, &format!("{}.*", weft_core::tables::quote(&schema)), grants);
+        let fix = grant(&lacking, &format!("{}.*", weft_core::common::tables::quote(&schema)), grants);
         (!lacking.is_empty()).then(|| Finding::error("grant-ddl", &facts.instance, what, fix))
     });
     found.collect()
@@ -195,7 +195,7 @@ fn altering(subject: &Subject<'_>, grants: &Grants) -> Vec<Finding> {
 
 /// Without a conflict rule, the applier looks for the triggers of pt-online-schema-change. MySQL shows them
 /// only with the TRIGGER privilege.
-fn seeing_triggers(subject: &Subject<'_>, grants: &Grants) -> Vec<Finding> {
+fn seeing_triggers(subject: &CheckedInstance<'_>, grants: &Grants) -> Vec<Finding> {
     let facts = subject.facts;
     let asks_here = |channel: &&&crate::config::Channel| {
         channel.rule == ConflictRule::None
@@ -211,7 +211,7 @@ fn seeing_triggers(subject: &Subject<'_>, grants: &Grants) -> Vec<Finding> {
              with --new-table-name, rows that are replicated during the migration would be lost",
             grants.account
         );
-        let fix = grant(&["TRIGGER"], &format!("{}.*", weft_core::tables::quote(&schema)), grants);
+        let fix = grant(&["TRIGGER"], &format!("{}.*", weft_core::common::tables::quote(&schema)), grants);
         Finding::warning("grant-trigger", &facts.instance, what, fix)
     });
     found.collect()

@@ -1,7 +1,7 @@
 //! Probes that recognize managed database services and SQL proxies, and check the services' own binlog
 //! retention.
 
-use super::Subject;
+use super::CheckedInstance;
 use crate::check::facts::InstanceFacts;
 use crate::check::finding::Finding;
 use crate::check::hosting::RdsRetention;
@@ -50,7 +50,7 @@ pub(super) fn has_own_retention(facts: &InstanceFacts) -> bool {
     ManagedService::of(facts).and_then(ManagedService::retention_hours_max).is_some()
 }
 
-pub(super) fn service(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn service(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let Some(service) = ManagedService::of(facts) else { return Vec::new() };
     let [name, settings] = service.words();
@@ -63,7 +63,7 @@ pub(super) fn service(subject: &Subject<'_>) -> Vec<Finding> {
     findings
 }
 
-fn short_retention(subject: &Subject<'_>, service: ManagedService) -> Option<Finding> {
+fn short_retention(subject: &CheckedInstance<'_>, service: ManagedService) -> Option<Finding> {
     let (facts, [name, _]) = (subject.facts, service.words());
     let wanted = subject.conflict_window.as_secs().div_ceil(3600).min(service.retention_hours_max()?);
     let mut fix = format!("CALL mysql.rds_set_configuration('binlog retention hours', {wanted})");
@@ -87,7 +87,7 @@ fn short_retention(subject: &Subject<'_>, service: ManagedService) -> Option<Fin
     Some(Finding::warning("retention", &facts.instance, what, fix))
 }
 
-pub(super) fn sql_proxy(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn sql_proxy(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     if !facts.hosting.is_proxied {
         return Vec::new();

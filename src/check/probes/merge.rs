@@ -1,17 +1,17 @@
 //! Probes for the summed columns and the triggers of channels with `conflict = "merge"`.
 
-use weft_core::catalog::is_same_column;
-use weft_core::sink::merge::{Sums, is_exact_number};
-use weft_core::tables::quote;
+use weft_core::apply::applier::merge::{Sums, is_exact_number};
+use weft_core::common::catalog::is_same_column;
+use weft_core::common::tables::quote;
 
-use super::Subject;
+use super::CheckedInstance;
 use crate::check::facts::{ColumnFacts, TableFacts};
 use crate::check::finding::Finding;
 use crate::config::Channel;
 
 /// Returns the merging channels, with their sums and their tables at this instance. Of channels with the same
 /// tables, only the first is returned.
-fn merging<'a>(subject: &'a Subject<'_>) -> Vec<(&'a Channel, &'a [String], Vec<&'a TableFacts>)> {
+fn merging<'a>(subject: &'a CheckedInstance<'_>) -> Vec<(&'a Channel, &'a [String], Vec<&'a TableFacts>)> {
     let mut all: Vec<(&Channel, &[String], Vec<&TableFacts>)> = Vec::new();
     for &channel in &subject.channels {
         let tables = channel.tables_at(&subject.facts.instance);
@@ -24,7 +24,7 @@ fn merging<'a>(subject: &'a Subject<'_>) -> Vec<(&'a Channel, &'a [String], Vec<
 }
 
 /// Sums that name no column, or one that cannot add up.
-pub(super) fn sums(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn sums(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let instance = &subject.facts.instance;
     let mut findings = Vec::new();
     for (channel, globs, tables) in merging(subject) {
@@ -88,7 +88,7 @@ fn unfit(table: &TableFacts, column: &ColumnFacts) -> Option<(&'static str, Stri
 }
 
 /// Merged rows are written as SQL statements, which fire triggers.
-pub(super) fn triggers(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn triggers(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let instance = &subject.facts.instance;
     let decided_here =
         merging(subject).into_iter().filter(|(channel, ..)| channel.decider.as_ref() == Some(instance));

@@ -2,33 +2,33 @@
 //! of a direction, and returns findings.
 
 mod apply;
+mod auto_increment_settings;
 mod binlog;
+mod both_ends;
 mod capture;
 mod cascades;
+mod existing_rows;
 mod feed;
 mod galera;
 mod grants;
-mod link;
 mod managed;
 mod merge;
-mod numbers;
 mod objects;
 mod replay;
-mod rows;
 mod server;
 mod tables;
 mod transform;
-mod two_ways;
+mod two_way_notes;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use weft_core::filter::transform::Transforms;
+use weft_core::transport::filter::transform::Transforms;
 
 use super::facts::InstanceFacts;
 use super::finding::Finding;
 use crate::config::{Channel, Direction, Feed};
-pub use numbers::auto_increment;
+pub use auto_increment_settings::auto_increment;
 
 /// Follows `SET GLOBAL` in a fix, because a restart undoes that statement.
 const PERSIST: &str = "make the same change in the server's option file";
@@ -37,7 +37,7 @@ const EXCLUDE: &str = "exclude the table from the channel with a pattern that st
 
 /// An instance's facts, and its roles in the deployment.
 #[derive(Debug, Clone)]
-pub struct Subject<'a> {
+pub struct CheckedInstance<'a> {
     pub facts: &'a InstanceFacts,
     /// Some channel or feed reads from it.
     pub is_source: bool,
@@ -69,7 +69,7 @@ impl CheckedDirection<'_> {
     }
 }
 
-type Probe = fn(&Subject<'_>) -> Vec<Finding>;
+type Probe = fn(&CheckedInstance<'_>) -> Vec<Finding>;
 type DirectionProbe = fn(&CheckedDirection<'_>) -> Vec<Finding>;
 
 const PROBES: [Probe; 29] = [
@@ -84,7 +84,7 @@ const PROBES: [Probe; 29] = [
     binlog::short_retention,
     binlog::no_gtids,
     apply::read_only,
-    apply::unfaithful_replay,
+    apply::unsafe_replica_settings,
     apply::small_packets,
     grants::missing,
     objects::stored_objects,
@@ -97,7 +97,7 @@ const PROBES: [Probe; 29] = [
     feed::tables,
     merge::sums,
     merge::triggers,
-    tables::more_than_stay_open,
+    tables::small_table_cache,
     server::settings_to_know,
     managed::service,
     managed::sql_proxy,
@@ -105,22 +105,22 @@ const PROBES: [Probe; 29] = [
 ];
 
 const LINK_PROBES: [DirectionProbe; 12] = [
-    link::native_circle,
-    link::clocks_apart,
-    link::packets,
-    link::flavours,
+    both_ends::native_circle,
+    both_ends::clocks_apart,
+    both_ends::packets,
+    both_ends::flavours,
     replay::replicated_triggers,
-    link::schemas_that_differ,
-    link::tables_that_differ,
-    rows::left_behind,
+    both_ends::schemas_that_differ,
+    both_ends::tables_that_differ,
+    existing_rows::uncopied_rows,
     cascades::unrepeatable,
     transform::misfits,
-    two_ways::contested_keys,
-    two_ways::own_histories,
+    two_way_notes::contested_keys,
+    two_way_notes::versioned_tables,
 ];
 
 /// Runs all probes of one instance. An unsupported server gets only that finding.
-pub fn instance(subject: &Subject<'_>) -> Vec<Finding> {
+pub fn instance(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let unsupported = server::unsupported(subject);
     if !unsupported.is_empty() {
         return unsupported;
@@ -134,7 +134,7 @@ pub fn standby(facts: &InstanceFacts) -> Vec<Finding> {
 }
 
 /// Checks another node of the instance's Galera cluster. `earlier` are the nodes that were checked before it.
-pub fn cluster_peer(subject: &Subject<'_>, earlier: &[&InstanceFacts]) -> Vec<Finding> {
+pub fn cluster_peer(subject: &CheckedInstance<'_>, earlier: &[&InstanceFacts]) -> Vec<Finding> {
     let of_binlog: [Probe; 4] =
         [binlog::off_or_not_rows, binlog::row_image_not_full, binlog::metadata_not_full, binlog::filters];
     let node = subject.facts.address();

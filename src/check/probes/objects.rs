@@ -3,20 +3,20 @@
 
 use std::collections::BTreeSet;
 
-use weft_core::ddl::objects::StoredObject;
-use weft_core::ddl::objects::scope::wanted_in;
-use weft_core::flavour::Flavour;
-use weft_core::tables::takes_whole;
+use weft_core::capture::ddl::objects::StoredObject;
+use weft_core::capture::ddl::objects::scope::wanted_in;
+use weft_core::common::flavour::Flavour;
+use weft_core::common::tables::selects_whole_schema;
 use weft_mysql::grants::Grants;
 use weft_mysql::objects::privileges::{lacking_to_create, lacking_to_read};
 
 use super::grants::named_schemas;
-use super::{PERSIST, Subject};
+use super::{CheckedInstance, PERSIST};
 use crate::check::facts::InstanceFacts;
 use crate::check::finding::Finding;
 use crate::config::Channel;
 
-pub(super) fn stored_objects(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn stored_objects(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let of_each = |channel: &&Channel| {
         let found = of_channel(subject.facts, channel).into_iter();
         found.map(|finding| finding.of_channel(&channel.name)).collect::<Vec<_>>()
@@ -54,7 +54,7 @@ fn of_channel(facts: &InstanceFacts, channel: &Channel) -> Vec<Finding> {
         findings.extend(system_definers(facts, writer));
     }
     if channel.directions[0].from == *instance {
-        let partly = schemas.iter().filter(|schema| !takes_whole(&tables, schema));
+        let partly = schemas.iter().filter(|schema| !selects_whole_schema(&tables, schema));
         findings.extend(partly.map(|schema| left_out(instance, schema)));
     }
     findings

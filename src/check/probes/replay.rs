@@ -1,10 +1,10 @@
 //! Probes for a target whose account may not apply row events. Rows are then applied as SQL statements, which
 //! is merely slower unless they fire a trigger.
 
-use weft_core::flavour::Flavour;
+use weft_core::common::flavour::Flavour;
 use weft_mysql::grants::Grants;
 
-use super::{CheckedDirection, Subject};
+use super::{CheckedDirection, CheckedInstance};
 use crate::check::facts::{InstanceFacts, TableFacts};
 use crate::check::finding::Finding;
 
@@ -41,7 +41,7 @@ impl<'a> DeniedReplay<'a> {
     }
 }
 
-pub(super) fn denied(subject: &Subject<'_>) -> Option<Finding> {
+pub(super) fn denied(subject: &CheckedInstance<'_>) -> Option<Finding> {
     let facts = subject.facts;
     let denied = DeniedReplay::at(facts).filter(|_| subject.is_target)?;
     let mut written: Vec<&TableFacts> = Vec::new();

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use weft_core::flavour::Flavour;
+use weft_core::common::flavour::Flavour;
 
-use super::{PERSIST, Subject};
+use super::{CheckedInstance, PERSIST};
 use crate::check::facts::InstanceFacts;
 use crate::check::finding::Finding;
 
@@ -14,7 +14,7 @@ const MARIADB_MIN: (u16, u16) = (10, 5);
 const MYSQL_MIN: (u16, u16) = (8, 0);
 
 /// Reports a flavour or version that is not supported.
-pub(super) fn unsupported(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn unsupported(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let dialect = facts.dialect();
     let version = dialect.major_minor();
@@ -29,7 +29,7 @@ pub(super) fn unsupported(subject: &Subject<'_>) -> Vec<Finding> {
 }
 
 /// Durability, and applications that may set the time of their changes.
-pub(super) fn settings_to_know(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn settings_to_know(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let mut findings = Vec::new();
     let sync = facts.number("sync_binlog");

@@ -1,20 +1,20 @@
 //! Probes for the replicated tables of one instance: their keys, engines, triggers and foreign keys, and the
 //! table cache.
 
-use weft_core::delivery::Consistency;
-use weft_core::filter::decide::ConflictRule;
-use weft_core::filter::referee::is_comparable;
-use weft_core::flavour::Flavour;
-use weft_core::paste::add_invisible_key;
-use weft_core::tables::quote;
+use weft_core::capture::quoting::add_invisible_key;
+use weft_core::common::flavour::Flavour;
+use weft_core::common::tables::quote;
+use weft_core::transport::delivery::Consistency;
+use weft_core::transport::filter::decide::ConflictRule;
+use weft_core::transport::filter::resolver::is_comparable;
 
-use super::{EXCLUDE, PERSIST, Subject};
+use super::{CheckedInstance, EXCLUDE, PERSIST};
 use crate::check::facts::{KeyColumnFacts, TableFacts, Unordered};
 use crate::check::finding::Finding;
 use crate::config::{Channel, PlainRule};
 
 /// The tables of a channel, with the channel.
-fn chosen<'a>(subject: &'a Subject<'_>) -> impl Iterator<Item = (&'a Channel, &'a TableFacts)> {
+fn chosen<'a>(subject: &'a CheckedInstance<'_>) -> impl Iterator<Item = (&'a Channel, &'a TableFacts)> {
     subject.channels.iter().flat_map(|&channel| {
         let filter = channel.tables_at(&subject.facts.instance);
         subject.facts.chosen(&filter).map(move |table| (channel, table))
@@ -22,7 +22,7 @@ fn chosen<'a>(subject: &'a Subject<'_>) -> impl Iterator<Item = (&'a Channel, &'
 }
 
 /// The tables whose rows a channel reads from this instance.
-fn sent<'a>(subject: &'a Subject<'_>) -> impl Iterator<Item = (&'a Channel, &'a TableFacts)> {
+fn sent<'a>(subject: &'a CheckedInstance<'_>) -> impl Iterator<Item = (&'a Channel, &'a TableFacts)> {
     let reads_here =
         |channel: &Channel| channel.directions.iter().any(|one| one.from == subject.facts.instance);
     chosen(subject).filter(move |(channel, _)| reads_here(channel))
@@ -30,7 +30,7 @@ fn sent<'a>(subject: &'a Subject<'_>) -> impl Iterator<Item = (&'a Channel, &'a 
 
 /// Checks that the table cache holds all of a channel's tables. Otherwise each batch reopens some, which
 /// costs more than writing their rows.
-pub(super) fn more_than_stay_open(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn small_table_cache(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let Some(room) = facts.number("table_open_cache") else { return Vec::new() };
     // MySQL divides `table_open_cache` among its cache instances, and a session uses one. On MariaDB the
@@ -55,7 +55,7 @@ pub(super) fn more_than_stay_open(subject: &Subject<'_>) -> Vec<Finding> {
 }
 
 /// Primary key, engine, and keys that Weft must compare as the server does.
-pub(super) fn keys_and_engines(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn keys_and_engines(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let instance = &subject.facts.instance;
     let mut findings = Vec::new();
     for (channel, table) in chosen(subject) {
@@ -148,7 +148,7 @@ fn keyless(instance: &str, channel: &Channel, table: &TableFacts) -> Finding {
 
 /// Finds what a channel's patterns match but Weft cannot replicate: tables versioned by transaction id, and
 /// sequences.
-pub(super) fn left_out(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn left_out(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let (facts, instance) = (subject.facts, &subject.facts.instance);
     let by_transaction = chosen(subject).filter(|(_, table)| table.versioned_by_transaction);
     let by_transaction = by_transaction.map(|(channel, table)| {
@@ -184,7 +184,7 @@ pub(super) fn left_out(subject: &Subject<'_>) -> Vec<Finding> {
 }
 
 /// Checks that the column by which a channel decides conflicts exists, and has an ordered type.
-pub(super) fn deciding_columns(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn deciding_columns(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (channel, table) in chosen(subject) {
         let Some(PlainRule::Column(name)) = channel.ruling.as_ref().map(|ruling| ruling.kind.plain()) else {
@@ -226,7 +226,7 @@ pub(super) fn deciding_columns(subject: &Subject<'_>) -> Vec<Finding> {
 }
 
 /// A child and its parent that share no key: only `ordered` keeps them in order.
-pub(super) fn unordered(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn unordered(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (channel, table) in sent(subject).filter(|(channel, _)| channel.consistency != Consistency::Ordered) {
         for Unordered { constraint, parent, why } in &table.unordered {
@@ -244,7 +244,7 @@ pub(super) fn unordered(subject: &Subject<'_>) -> Vec<Finding> {
     findings
 }
 
-pub(super) fn triggers(subject: &Subject<'_>) -> Vec<Finding> {
+pub(super) fn triggers(subject: &CheckedInstance<'_>) -> Vec<Finding> {
     if !subject.is_target {
         return Vec::new();
     }

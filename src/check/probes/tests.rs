@@ -9,8 +9,8 @@ mod tables;
 
 use std::path::Path;
 
-use weft_core::ddl::DdlPolicy;
-use weft_core::tables::TableName;
+use weft_core::capture::ddl::DdlPolicy;
+use weft_core::common::tables::TableName;
 use weft_mysql::binlog_filter::BinlogFilters;
 use weft_mysql::cascades::Cascade;
 
@@ -18,7 +18,7 @@ use super::*;
 use crate::check::facts::{Collation, ColumnFacts, KeyColumnFacts, NativeSource, TableFacts, Unordered};
 use crate::check::finding::Level;
 use crate::config::Deployment;
-use weft_mysql::foreign::NoCommonKey;
+use weft_mysql::foreign_keys::NoCommonKey;
 use weft_mysql::grants::Grants;
 
 const CONFIG: &str = include_str!("../../../tests/data/two-sites.toml");
@@ -111,7 +111,7 @@ fn found_in(
 ) -> Vec<(Level, &'static str)> {
     let mut facts = good("sh.main", 1);
     change(&mut facts);
-    let subject = Subject {
+    let subject = CheckedInstance {
         facts: &facts,
         is_source,
         is_target: true,

@@ -3,7 +3,7 @@
 //! Whether a column can be compared with a condition's value is checked only when its first row arrives,
 //! because only the binlog shows the column's encoding.
 
-use weft_core::filter::transform::TableTransform;
+use weft_core::transport::filter::transform::TableTransform;
 
 use super::CheckedDirection;
 use crate::check::facts::{ColumnFacts, TableFacts};

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use weft_core::moment::Moment;
-use weft_core::scn::Scn;
+use weft_core::common::moment::Moment;
+use weft_core::common::scn::Scn;
 
-use super::{AdminArgs, ChangeArgs, LookArgs};
+use super::{AdminArgs, ChangeArgs, CommonArgs};
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -23,7 +23,7 @@ pub struct ChannelArgs {
 pub enum ChannelVerbArgs {
     /// List all channels, with the state of each direction
     #[command(after_help = "Example:\n  weft channel list --admin http://127.0.0.1:7481")]
-    List(LookArgs),
+    List(CommonArgs),
     /// Show the settings of a channel, and the state of each direction
     #[command(after_help = "Example:\n  weft channel show orders --toml > orders.toml\n\n\
                             You can edit the output of --toml, and pass it to weft channel put.")]
@@ -70,7 +70,7 @@ pub struct ShowChannelArgs {
     #[arg(long, conflicts_with = "json")]
     pub toml: bool,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }
 
 #[derive(Debug, Clone, clap::Args)]

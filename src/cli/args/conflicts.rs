@@ -3,7 +3,7 @@
 
 use clap::Subcommand;
 
-use super::{AdminArgs, LookArgs};
+use super::{AdminArgs, CommonArgs};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft conflicts list bj.main --table shop.users\n\n\
@@ -54,7 +54,7 @@ pub struct ListConflictsArgs {
     #[arg(long, value_name = "COUNT", default_value_t = 50)]
     pub limit: u32,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }
 
 #[derive(Debug, Clone, clap::Args)]
@@ -64,7 +64,7 @@ pub struct ShowConflictArgs {
     /// Id of the conflict, from weft conflicts list
     pub id: u64,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }
 
 #[derive(Debug, Clone, clap::Args)]

@@ -1,7 +1,7 @@
 //! Defines the subcommands and options of `weft copy`, which copies the existing rows of tables to an
 //! instance.
 
-use super::{AdminArgs, LookArgs};
+use super::{AdminArgs, CommonArgs};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft copy start orders --to bj.main --table shop.users")]
@@ -46,7 +46,7 @@ pub struct StartCopyArgs {
     #[arg(long)]
     pub wait: bool,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -60,7 +60,7 @@ pub struct ListCopiesArgs {
     #[arg(long)]
     pub wait: bool,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }
 
 #[derive(Debug, clap::Args)]

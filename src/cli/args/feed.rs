@@ -1,6 +1,6 @@
 //! Defines the subcommands and options of `weft feed`, which reads change feeds and controls their sinks.
 
-use super::{AdminArgs, LookArgs};
+use super::{AdminArgs, CommonArgs};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft feed read orders")]
@@ -13,7 +13,7 @@ pub struct FeedArgs {
 pub enum FeedVerbArgs {
     /// List the feeds of all sites, with their readers and lag
     #[command(after_help = "Example:\n  weft feed list --admin http://127.0.0.1:7481")]
-    List(LookArgs),
+    List(CommonArgs),
     /// Print the changes of a feed as lines of JSON
     #[command(after_help = "Example:\n  weft feed read orders --after copy")]
     Read(ReadFeedArgs),
@@ -37,7 +37,7 @@ pub struct OneFeedArgs {
     #[arg(value_name = "FEED")]
     pub feed: String,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }
 
 #[derive(Debug, clap::Args)]

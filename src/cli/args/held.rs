@@ -1,7 +1,7 @@
 //! Defines the subcommands and options of `weft held`, which manages tables whose changes wait for an
 //! operator.
 
-use super::LookArgs;
+use super::CommonArgs;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft held list")]
@@ -20,16 +20,16 @@ pub enum HeldVerbArgs {
     Pass(PassHeldArgs),
     /// Continue without the held statement or mass delete, and record that it was skipped
     #[command(after_help = "Example:\n  weft held skip 482913")]
-    Skip(WayOutArgs),
+    Skip(SkipHeldArgs),
 }
 
 #[derive(Debug, clap::Args)]
-pub struct WayOutArgs {
+pub struct SkipHeldArgs {
     /// Number of the held change, from weft held list
     #[arg(value_name = "N")]
     pub number: u32,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -38,7 +38,7 @@ pub struct ListHeldArgs {
     #[arg(long)]
     pub check: bool,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -50,5 +50,5 @@ pub struct PassHeldArgs {
     #[arg(long, conflicts_with = "number")]
     pub all: bool,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }

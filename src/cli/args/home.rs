@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{LookArgs, span};
+use super::{CommonArgs, span};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft home show users")]
@@ -34,7 +34,7 @@ pub struct ShowHomeArgs {
     #[arg(long, value_name = "KEY", requires = "map", allow_negative_numbers = true)]
     pub key: Option<String>,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -55,7 +55,7 @@ pub struct MoveHomeArgs {
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = span)]
     pub timeout: Duration,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -67,5 +67,5 @@ pub struct MisroutedArgs {
     #[arg(long, value_name = "N", default_value_t = 100)]
     pub limit: usize,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }

@@ -2,10 +2,10 @@
 //! their primaries.
 
 use clap::Subcommand;
-use weft_core::moment::Moment;
-use weft_core::time::Utc;
+use weft_core::common::moment::Moment;
+use weft_core::common::time::Utc;
 
-use super::{AdminArgs, ChangeArgs, LookArgs};
+use super::{AdminArgs, ChangeArgs, CommonArgs};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft instance show sh.main --admin http://127.0.0.1:7481")]
@@ -18,7 +18,7 @@ pub struct InstanceArgs {
 pub enum InstanceVerbArgs {
     /// List all instances and their servers
     #[command(after_help = "Example:\n  weft instance list --admin http://127.0.0.1:7481")]
-    List(LookArgs),
+    List(CommonArgs),
     /// Show an instance's servers and positions, and the directions from and to it
     #[command(after_help = "Example:\n  weft instance show sh.main")]
     Show(ShowInstanceArgs),
@@ -71,7 +71,7 @@ pub struct BinlogArgs {
     #[arg(long, value_name = "TIME", requires = "file", value_parser = clap::value_parser!(Utc))]
     pub until: Option<Utc>,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }
 
 #[derive(Debug, Clone, clap::Args)]
@@ -85,7 +85,7 @@ pub struct SchemaArgs {
     #[arg(long, value_name = "SCN|TIME", value_parser = clap::value_parser!(Moment))]
     pub at: Option<Moment>,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }
 
 #[derive(Debug, Clone, clap::Args)]
@@ -104,5 +104,5 @@ pub struct ShowInstanceArgs {
     /// Full name of the instance, such as sh.main
     pub name: String,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }

@@ -4,7 +4,7 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use super::{AdminArgs, OF_NODE, span};
+use super::{AdminArgs, CONNECTION_HEADING, span};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft migrate orders --from sh.main -- python manage.py migrate\n\n\
@@ -26,7 +26,7 @@ pub struct MigrateArgs {
     #[command(flatten)]
     pub admin: AdminArgs,
     /// Admin address of another node, which is used if the first one fails; can be repeated
-    #[arg(long, value_name = "URL", help_heading = OF_NODE)]
+    #[arg(long, value_name = "URL", help_heading = CONNECTION_HEADING)]
     pub fallback: Vec<String>,
     /// The command to run, with its arguments
     #[arg(value_name = "COMMAND", last = true, required = true)]

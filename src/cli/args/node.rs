@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 
-use super::{ChangeArgs, LookArgs};
+use super::{ChangeArgs, CommonArgs};
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -34,7 +34,7 @@ pub struct RunNodeArgs {
 pub enum NodeVerbArgs {
     /// List the nodes of all sites
     #[command(after_help = "Example:\n  weft node list --admin http://127.0.0.1:7481")]
-    List(LookArgs),
+    List(CommonArgs),
     /// Remove a node permanently; run weft drain first, to move its work to other nodes
     #[command(after_help = "Example:\n  weft node remove sh-3 --dry-run\n\n\
                             Exit status: 0 if all sites have removed the node, 1 if that was refused or a \

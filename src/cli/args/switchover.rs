@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{LookArgs, span};
+use super::{CommonArgs, span};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft switchover orders --from sh.main --to bj.main\n\n\
@@ -39,5 +39,5 @@ pub struct SwitchoverArgs {
     #[arg(long, conflicts_with_all = ["timeout", "force", "whole_server", "dry_run", "abort"])]
     pub release: bool,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }

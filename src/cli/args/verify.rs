@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 
-use super::{AdminArgs, Credentials, LookArgs};
+use super::{AdminArgs, CommonArgs, Credentials};
 
 #[derive(Debug, clap::Args)]
 #[command(
@@ -19,13 +19,13 @@ use super::{AdminArgs, Credentials, LookArgs};
 )]
 pub struct VerifyArgs {
     #[command(flatten)]
-    pub here: VerifyHereArgs,
+    pub here: LocalVerifyArgs,
     #[command(subcommand)]
     pub verb: Option<VerifyVerbArgs>,
 }
 
 #[derive(Debug, clap::Args)]
-pub struct VerifyHereArgs {
+pub struct LocalVerifyArgs {
     /// The configuration file; required unless a subcommand is given
     #[arg(long, value_name = "FILE", required = true)]
     pub config: Option<PathBuf>,
@@ -54,7 +54,7 @@ pub enum VerifyVerbArgs {
     Start(StartVerifyArgs),
     /// List a node's recent comparisons
     #[command(after_help = "Example:\n  weft verify list --admin http://127.0.0.1:7481")]
-    List(LookArgs),
+    List(CommonArgs),
     /// Show the progress and the result of a comparison
     #[command(after_help = "Example:\n  weft verify show 3 --wait --admin http://127.0.0.1:7481\n\n\
                             Exit status: 0 if the tables are identical, 1 if they differ, 3 if the \
@@ -78,7 +78,7 @@ pub struct DismissArgs {
     #[arg(long, value_name = "SCHEMA.TABLE")]
     pub table: Option<String>,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }
 
 #[derive(Debug, Clone, clap::Args)]
@@ -89,7 +89,7 @@ pub struct StartVerifyArgs {
     #[arg(long)]
     pub wait: bool,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }
 
 #[derive(Debug, Clone, clap::Args)]
@@ -100,7 +100,7 @@ pub struct ShowVerifyArgs {
     #[arg(long)]
     pub wait: bool,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }
 
 #[derive(Debug, Clone, clap::Args)]
@@ -135,5 +135,5 @@ pub struct RepairArgs {
     #[arg(long)]
     pub apply: bool,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use weft_core::feed::position::FeedPosition;
-use weft_core::gtid::GtidPosition;
+use weft_core::common::gtid::GtidPosition;
+use weft_core::outputs::feed::position::FeedPosition;
 
-use super::LookArgs;
+use super::CommonArgs;
 use crate::admin::waits::{parse_gtids, parse_position, parse_timeout};
 
 #[derive(Debug, clap::Args)]
@@ -32,5 +32,5 @@ pub struct WaitArgs {
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_timeout)]
     pub timeout: Duration,
     #[command(flatten)]
-    pub look: LookArgs,
+    pub common: CommonArgs,
 }

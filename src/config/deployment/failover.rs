@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 
 use weft_actors::node::progress::ReportScope;
-use weft_core::feed::failover::route::FailoverRoute;
-use weft_core::instance::InstanceId;
-use weft_core::tables::TableFilter;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::tables::TableFilter;
+use weft_core::outputs::feed::failover::route::FailoverRoute;
 
 use super::Deployment;
 use crate::config::channel::{Channel, Direction};
@@ -41,7 +41,7 @@ impl Deployment {
     }
 
     /// Whether a reader may fail over to the direction's target. It then needs the changes that leave no row event there.
-    pub fn takes_readers_over(&self, channel: &Channel, direction: &Direction) -> bool {
+    pub fn is_failover_target(&self, channel: &Channel, direction: &Direction) -> bool {
         let name = (channel.name.clone(), direction.from.clone());
         self.feeds_from(&direction.to).next().is_some()
             && channel.transforms(direction).is_empty()

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use weft_core::feed::captured::{CapturedFeed, CapturedFeeds};
-use weft_core::feed::select::FeedView;
-use weft_core::tables::TableFilter;
+use weft_core::common::tables::TableFilter;
+use weft_core::outputs::feed::captured::{CapturedFeed, CapturedFeeds};
+use weft_core::outputs::feed::select::FeedView;
 
 use super::{Deployment, check_name};
 use crate::config::error::{ConfigError, ConfigProblem, known};

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use weft_core::instance::DirectionName;
+use weft_core::common::instance::DirectionName;
 
 use super::{Deployment, check_name};
 use crate::config::channel::Channel;

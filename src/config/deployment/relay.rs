@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use weft_core::channel::routes::Routes;
-use weft_core::ddl::DdlPolicy;
+use weft_core::capture::ddl::DdlPolicy;
+use weft_core::transport::channel::routes::Routes;
 
 use super::Deployment;
 use crate::config::channel::{Channel, Direction};

@@ -11,19 +11,19 @@
 
 use std::collections::BTreeMap;
 
-use weft_core::channel::rings::rings;
-use weft_core::tables::TableFilter;
+use weft_core::common::tables::TableFilter;
+use weft_core::transport::channel::rings::rings;
 
 use super::Deployment;
 use crate::config::channel::Channel;
 use crate::config::error::ConfigProblem;
+use crate::config::filter_index::FilterIndex;
 use crate::config::overlap::{common, may_share, without};
-use crate::config::sharing::Sharing;
 
 /// What the new configuration does to some tables of a channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fate {
-    GoesOn,
+enum PartChange {
+    Continues,
     Begins,
     Ends,
 }
@@ -32,11 +32,11 @@ enum Fate {
 #[derive(Debug, Clone, Copy)]
 struct ChannelPart<'a> {
     channel: &'a Channel,
-    fate: Fate,
+    fate: PartChange,
 }
 
 /// Channel parts, indexed by the names of their tables at the channel's first instance.
-type Parts<'a> = Sharing<ChannelPart<'a>>;
+type Parts<'a> = FilterIndex<ChannelPart<'a>>;
 
 type Channels = BTreeMap<String, Channel>;
 
@@ -92,10 +92,10 @@ fn check_merging(old: &Channels, new: &Channels) -> Result<(), ConfigProblem> {
 
 fn check(old: &Channels, new: &Channels) -> Result<(), ConfigProblem> {
     let parts = parts(old, new);
-    let changed = parts
-        .all()
-        .filter(|(part, _)| part.fate == Fate::Ends || part.fate == Fate::Begins && !part.channel.copies);
-    changed.filter_map(|(part, tables)| misfit(&parts, part, tables)).next().map_or(Ok(()), Err)
+    let changed = parts.all().filter(|(part, _)| {
+        part.fate == PartChange::Ends || part.fate == PartChange::Begins && !part.channel.copies
+    });
+    changed.filter_map(|(part, tables)| transition_problem(&parts, part, tables)).next().map_or(Ok(()), Err)
 }
 
 fn parts<'a>(old: &'a Channels, new: &'a Channels) -> Parts<'a> {
@@ -105,12 +105,12 @@ fn parts<'a>(old: &'a Channels, new: &'a Channels) -> Parts<'a> {
     for channel in new.values() {
         let now = tables(channel);
         let Some(before) = old.get(&channel.name).filter(|before| same(before, channel)).map(tables) else {
-            parts.add(ChannelPart { channel, fate: Fate::Begins }, now);
+            parts.add(ChannelPart { channel, fate: PartChange::Begins }, now);
             continue;
         };
-        let begin = without(&now, &before).into_iter().map(|more| (Fate::Begins, more));
-        let end = without(&before, &now).into_iter().map(|less| (Fate::Ends, less));
-        let goes_on = [(Fate::GoesOn, common(&before, &now))];
+        let begin = without(&now, &before).into_iter().map(|more| (PartChange::Begins, more));
+        let end = without(&before, &now).into_iter().map(|less| (PartChange::Ends, less));
+        let goes_on = [(PartChange::Continues, common(&before, &now))];
         begin
             .chain(end)
             .chain(goes_on)
@@ -118,7 +118,7 @@ fn parts<'a>(old: &'a Channels, new: &'a Channels) -> Parts<'a> {
     }
     for channel in old.values() {
         if !new.get(&channel.name).is_some_and(|now| same(&now, channel)) {
-            parts.add(ChannelPart { channel, fate: Fate::Ends }, tables(channel));
+            parts.add(ChannelPart { channel, fate: PartChange::Ends }, tables(channel));
         }
     }
     parts
@@ -132,12 +132,16 @@ fn ends(channel: &Channel) -> (&str, &str) {
 }
 
 /// Returns why this part must not start or end, or `None` if it may.
-fn misfit(parts: &Parts<'_>, part: &ChannelPart<'_>, tables: &TableFilter) -> Option<ConfigProblem> {
+fn transition_problem(
+    parts: &Parts<'_>,
+    part: &ChannelPart<'_>,
+    tables: &TableFilter,
+) -> Option<ConfigProblem> {
     // A part that ends is checked only against parts that continue. A part that starts is checked against all
     // others.
     let counts = |other: &ChannelPart<'_>| match part.fate {
-        Fate::Ends => other.fate == Fate::GoesOn,
-        Fate::Begins | Fate::GoesOn => true,
+        PartChange::Ends => other.fate == PartChange::Continues,
+        PartChange::Begins | PartChange::Continues => true,
     };
     let sharing: Vec<(&ChannelPart<'_>, &TableFilter)> = parts
         .candidates(tables)
@@ -168,7 +172,7 @@ fn problem(part: &ChannelPart<'_>, other: &ChannelPart<'_>) -> ConfigProblem {
     let (name, (a, b), other_name) = (&part.channel.name, ends(part.channel), &other.channel.name);
     let is_parallel = ends(part.channel) == ends(other.channel);
     let (what, instead) = match part.fate {
-        Fate::Ends => (
+        PartChange::Ends => (
             format!(
                 "channels.{name} cannot stop replicating its tables, because {a} and {b} would still \
                  exchange them through channels.{other_name}"

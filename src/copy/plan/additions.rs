@@ -4,8 +4,8 @@ use futures::FutureExt;
 use weft_actors::copier::report::{CopyState, DirectionCopy};
 use weft_actors::copier::sites::{CopyRequest, DirectionRequest, TableQuestion};
 use weft_actors::node::fill::CopyError;
-use weft_core::copy::job::TableJob;
-use weft_core::tables::{TableFilter, TableName};
+use weft_core::apply::copy::job::TableJob;
+use weft_core::common::tables::{TableFilter, TableName};
 
 use super::{CopyPlanner, PlannedJob};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use metrics_exporter_prometheus::PrometheusBuilder;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use weft_core::gossip::key::GossipKey;
+use weft_core::cluster::gossip::key::GossipKey;
 
 use super::net::Net;
 use super::{alive, at, config, holding, start, start_all, until, until_all_see};
@@ -51,7 +51,7 @@ async fn a_node_that_stands_still_for_a_second_stays_alive_and_declares_nobody_d
         until_all_see(&nodes, &ALL).await;
         tokio::time::sleep(Duration::from_secs(1)).await;
         tokio::join!(
-            net.stand_still(at(3), Duration::from_secs(1)),
+            net.set_stop_reason(at(3), Duration::from_secs(1)),
             nobody_is_missed(&nodes, Duration::from_secs(5))
         );
     }
@@ -89,11 +89,11 @@ async fn sites_that_were_cut_off_for_longer_than_chitchat_remembers_the_dead_fin
     net.cut(at(2), at(1));
     tokio::time::sleep(Duration::from_secs(11 * 60)).await;
     let members = nodes[1].members().borrow().clone();
-    assert_eq!((members["n1"].alive, &members["n1"].said), (false, &holding(7)), "it is still shown");
+    assert_eq!((members["n1"].alive, &members["n1"].announcement), (false, &holding(7)), "it is still shown");
     net.mend();
     nodes[0].say(holding(8));
     until_all_see(&nodes, &ALL[..2]).await;
-    until(&nodes[1], "told", |members| members["n1"].said == holding(8)).await;
+    until(&nodes[1], "told", |members| members["n1"].announcement == holding(8)).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
-use weft_core::formats::Formats;
-use weft_core::gossip::key::GossipKey;
-use weft_core::gossip::roll::{Members, Place};
-use weft_core::gossip::said::{Holding, NodeAnnouncement, Role};
-use weft_core::scn::Scn;
+use weft_core::cluster::gossip::announcement::{InstanceHolding, NodeAnnouncement, Role};
+use weft_core::cluster::gossip::key::GossipKey;
+use weft_core::cluster::gossip::liveness::{Members, NodeLocation};
+use weft_core::common::formats::Formats;
+use weft_core::common::scn::Scn;
 
 use self::net::Net;
 use super::keys::SharedKey;
@@ -26,7 +26,7 @@ fn at(n: u16) -> SocketAddr {
 
 /// The `n`-th node, of the first site if `n` is odd; its seeds are the nodes of these numbers.
 fn config(n: u16, seeds: &[u16]) -> GossipConfig {
-    let place = Place {
+    let place = NodeLocation {
         site: if n % 2 == 1 { "sh" } else { "bj" }.into(),
         zone: String::new(),
         peer: at(n).to_string(),
@@ -78,7 +78,7 @@ async fn until_all_see(nodes: &[Gossip], ids: &[&str]) {
 
 fn holding(log_pos: u64) -> NodeAnnouncement {
     let (newest, oldest) = (Scn::of_transaction(1, 2, log_pos), Scn::of_transaction(1, 1, 4));
-    let holding = Holding { role: Role::Master, newest, oldest, reach: None };
+    let holding = InstanceHolding { role: Role::Master, newest, oldest, reach: None };
     NodeAnnouncement {
         sources: [("sh.main".to_owned(), holding)].into(),
         load_percent: 12,
@@ -102,10 +102,13 @@ async fn nodes_of_two_sites_find_each_other_by_one_seed() {
 async fn what_a_node_says_reaches_all_and_what_it_takes_back_is_gone() {
     let net = Net::new(2);
     let nodes = start_all(&net, 4);
-    for said in [holding(7), holding(8), NodeAnnouncement::default()] {
-        nodes[0].say(said.clone());
+    for announcement in [holding(7), holding(8), NodeAnnouncement::default()] {
+        nodes[0].say(announcement.clone());
         for other in &nodes {
-            until(other, "told", |members| members.get("n1").is_some_and(|n1| n1.said == said)).await;
+            until(other, "told", |members| {
+                members.get("n1").is_some_and(|n1| n1.announcement == announcement)
+            })
+            .await;
         }
     }
 }
@@ -115,23 +118,24 @@ async fn what_a_node_says_reaches_all_and_what_it_takes_back_is_gone() {
 async fn a_newcomer_learns_all_of_much() {
     let net = Net::new(3);
     let mut nodes = start_all(&net, 2);
-    let mut said = NodeAnnouncement::default();
+    let mut announcement = NodeAnnouncement::default();
     for n in 0..2500u64 {
         // Digits that do not compress away.
         let digits = n.wrapping_mul(0x9E37_79B9_7F4A_7C15);
         let scn = |part: u64| Scn::of_transaction(1, part as u32, part % Scn::LOG_POS_MAX);
-        let holding = Holding {
+        let holding = InstanceHolding {
             role: Role::Follower,
             newest: scn(digits),
             oldest: scn(digits.rotate_left(32)),
             reach: None,
         };
-        said.sources.insert(format!("{digits:x}.{n}"), holding);
+        announcement.sources.insert(format!("{digits:x}.{n}"), holding);
     }
-    nodes[0].say(said.clone());
+    nodes[0].say(announcement.clone());
     nodes.push(start(&net, config(3, &[2])));
     for node in &nodes {
-        until(node, "told", |members| members.get("n1").is_some_and(|n1| n1.said == said)).await;
+        until(node, "told", |members| members.get("n1").is_some_and(|n1| n1.announcement == announcement))
+            .await;
     }
 }
 
@@ -152,14 +156,15 @@ async fn a_restarted_node_is_back_with_what_it_says_now() {
     let net = Net::new(5);
     let mut nodes = start_all(&net, 3);
     nodes[2].say(holding(7));
-    until(&nodes[0], "told", |members| members.get("n3").is_some_and(|n3| n3.said == holding(7))).await;
+    until(&nodes[0], "told", |members| members.get("n3").is_some_and(|n3| n3.announcement == holding(7)))
+        .await;
     drop(nodes.pop());
     let again = start(&net, GossipConfig { generation: 2, ..config(3, &[1, 2]) });
     for node in nodes.iter().chain([&again]) {
         let is_back = |members: &Members| {
             members
                 .get("n3")
-                .is_some_and(|n3| (n3.run.generation, &n3.said) == (2, &NodeAnnouncement::default()))
+                .is_some_and(|n3| (n3.run.generation, &n3.announcement) == (2, &NodeAnnouncement::default()))
         };
         until(node, "back", is_back).await;
     }

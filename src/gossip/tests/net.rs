@@ -80,7 +80,7 @@ impl Net {
     }
 
     /// Pauses the host for a while, as if its process were not scheduled.
-    pub(super) async fn stand_still(&self, host: SocketAddr, time: Duration) {
+    pub(super) async fn set_stop_reason(&self, host: SocketAddr, time: Duration) {
         self.state().still.insert(host, Vec::new());
         tokio::time::sleep(time).await;
         let kept = self.state().still.remove(&host).unwrap_or_default();

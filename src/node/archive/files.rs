@@ -9,24 +9,24 @@ use futures::FutureExt;
 use tokio::sync::mpsc;
 use weft_actors::archive::pieces::FilePieces;
 use weft_actors::archive::reader::{ArchiveReadError, ArchiveReader, ReadProgress};
-use weft_actors::caught::caught;
+use weft_actors::panics::catch_panic;
 use weft_actors::ports::archive::Archive;
-use weft_core::archive::listing::{ListedFile, ReaderBound};
-use weft_core::binlog::begin::FIRST_EVENT;
-use weft_core::binlog::events::Events;
-use weft_core::serve::recovery::RecoveryLog;
-use weft_core::serve::terms::{ClientGtids, DumpTerms};
-use weft_core::time::Micros;
+use weft_core::capture::binlog::event_batch::Events;
+use weft_core::capture::binlog::start_position::FIRST_EVENT;
+use weft_core::common::time::Micros;
+use weft_core::outputs::archive::listing::{ListedFile, ReaderBound};
+use weft_core::outputs::serve::options::{ClientGtids, DumpOptions};
+use weft_core::outputs::serve::recovery::RecoveryLog;
 
-use super::kept::KeptArchive;
+use super::instance_archive::InstanceArchive;
 use super::threads;
 use crate::admin::CommandError;
 use crate::admin::binlogs::{BinlogBytes, BinlogFile};
 
 type ByteSender = mpsc::Sender<Result<Bytes, String>>;
 
-pub(super) fn list(kept: &KeptArchive) -> Vec<BinlogFile> {
-    let listing = kept.archive().listing();
+pub(super) fn list(instance_archive: &InstanceArchive) -> Vec<BinlogFile> {
+    let listing = instance_archive.archive().listing();
     let served: BTreeSet<u32> = listing.history().map(|(file, _)| file.number).collect();
     let shown = |ListedFile { file, length }: &ListedFile| BinlogFile {
         name: file.name(),
@@ -40,11 +40,12 @@ pub(super) fn list(kept: &KeptArchive) -> Vec<BinlogFile> {
 }
 
 pub(super) fn read(
-    kept: &KeptArchive,
+    instance_archive: &InstanceArchive,
     name: &str,
     until: Option<Micros>,
 ) -> Result<BinlogBytes, CommandError> {
-    let (archive, instance): (Arc<dyn Archive>, _) = (kept.archive().clone(), kept.plan.instance.clone());
+    let (archive, instance): (Arc<dyn Archive>, _) =
+        (instance_archive.archive().clone(), instance_archive.plan.instance.clone());
     let found = archive.listing().files.iter().find(|listed| listed.file.name() == name).cloned();
     let missing = || {
         CommandError::NotFound(format!(
@@ -54,7 +55,7 @@ pub(super) fn read(
     };
     let (found, (out, bytes)) = (found.ok_or_else(missing)?, mpsc::channel(2));
     let reading = async move {
-        let read = caught(async {
+        let read = catch_panic(async {
             match until {
                 Some(until) => up_to(archive, found, until, &out).await,
                 None => as_it_was(&*archive, &found, &out).await,
@@ -93,7 +94,7 @@ async fn up_to(
     until: Micros,
     out: &ByteSender,
 ) -> Result<(), ArchiveReadError> {
-    let terms = DumpTerms::all(first.file.name(), FIRST_EVENT, ClientGtids::None);
+    let terms = DumpOptions::all(first.file.name(), FIRST_EVENT, ClientGtids::None);
     let mut reader = ArchiveReader::at(archive, terms, ReaderBound::All, first.file, FIRST_EVENT);
     let (mut log, mut events) = (RecoveryLog::until(until), Events::default());
     loop {

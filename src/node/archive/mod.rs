@@ -5,14 +5,14 @@
 //! |---|---|
 //! | `threads` | The thread pool on which all of this runs. |
 //! | `peers` | The requests with which nodes copy archives from each other. |
-//! | `gauge` | Measures how far the database is ahead of the archive. |
-//! | `kept` | One archive and its status. |
+//! | `archive_lag` | Measures how far the database is ahead of the archive. |
+//! | `instance_archive` | One archive and its status. |
 //! | `server` | Listens for replicas. |
 //! | `files` | Lists and downloads files for operators. |
 
+mod archive_lag;
 mod files;
-mod gauge;
-mod kept;
+mod instance_archive;
 mod peers;
 mod server;
 mod threads;
@@ -28,15 +28,15 @@ use weft_actors::archiver::ArchiveDuty;
 use weft_actors::archiver::mirror::ArchiveRequest;
 use weft_actors::metrics;
 use weft_actors::status::archive::ArchiveStatus;
-use weft_core::binlog::resume::CapturedServer;
-use weft_core::site::Member;
-use weft_core::time::Micros;
+use weft_core::capture::binlog::resume::CapturedServer;
+use weft_core::cluster::site::Member;
+use weft_core::common::time::Micros;
 
 use crate::admin::CommandError;
 use crate::admin::binlogs::{BinlogBytes, BinlogFile, Binlogs};
 use crate::node::rpc::Rpc;
 use crate::node::runtime::{CurrentRuntime, Runtime};
-use kept::KeptArchive;
+use instance_archive::InstanceArchive;
 use peers::ArchiveReply;
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -51,7 +51,7 @@ pub struct NodeArchives {
 }
 
 struct RunningArchive {
-    kept: Arc<KeptArchive>,
+    instance_archive: Arc<InstanceArchive>,
     task: JoinHandle<()>,
 }
 
@@ -64,8 +64,8 @@ impl NodeArchives {
         self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn of(&self, instance: &str) -> Option<Arc<KeptArchive>> {
-        self.all().get(instance).map(|running| running.kept.clone())
+    fn of(&self, instance: &str) -> Option<Arc<InstanceArchive>> {
+        self.all().get(instance).map(|running| running.instance_archive.clone())
     }
 
     /// Starts and stops archives to match the configuration, and keeps telling each archiver whether this
@@ -73,7 +73,7 @@ impl NodeArchives {
     pub async fn attend(&self, runtime: &Runtime) {
         let mut ending = self.ending.lock().await;
         let outdated = |name: &String, running: &mut RunningArchive| {
-            runtime.archives.get(name) != Some(&running.kept.plan)
+            runtime.archives.get(name) != Some(&running.instance_archive.plan)
         };
         for (name, RunningArchive { task, .. }) in self.all().extract_if(.., outdated) {
             task.abort();
@@ -88,14 +88,20 @@ impl NodeArchives {
         }
         for (name, plan) in &runtime.archives {
             self.all().entry(name.clone()).or_insert_with(|| {
-                let kept = Arc::new(KeptArchive::new(plan.clone(), self.rpc.clone()));
-                RunningArchive { task: threads::handle().spawn(run(kept.clone()).boxed()), kept }
+                let instance_archive = Arc::new(InstanceArchive::new(plan.clone(), self.rpc.clone()));
+                RunningArchive {
+                    task: threads::handle().spawn(run(instance_archive.clone()).boxed()),
+                    instance_archive,
+                }
             });
         }
         while !runtime.archives.is_empty() {
-            for kept in runtime.archives.keys().filter_map(|name| self.of(name)) {
-                let now = duty(runtime, &kept.plan.instance);
-                kept.archiver.duty.send_if_modified(|before| std::mem::replace(before, now.clone()) != now);
+            for instance_archive in runtime.archives.keys().filter_map(|name| self.of(name)) {
+                let now = duty(runtime, &instance_archive.plan.instance);
+                instance_archive
+                    .archiver
+                    .duty
+                    .send_if_modified(|before| std::mem::replace(before, now.clone()) != now);
             }
             sleep(LOOK_EVERY).await;
         }
@@ -103,9 +109,9 @@ impl NodeArchives {
 
     /// Handles the request of a node that copies an archive from this one.
     pub async fn answer(&self, request: ArchiveRequest) -> ArchiveReply {
-        let Some(kept) = self.of(&request.instance) else { return ArchiveReply::default() };
+        let Some(instance_archive) = self.of(&request.instance) else { return ArchiveReply::default() };
         threads::handle()
-            .spawn(async move { ArchiveReply(kept.archiver.answer(request).await) }.boxed())
+            .spawn(async move { ArchiveReply(instance_archive.archiver.answer(request).await) }.boxed())
             .await
             .unwrap_or_default()
     }
@@ -114,19 +120,23 @@ impl NodeArchives {
     pub fn opening<'a>(&self, runtime: &'a Runtime) -> impl Iterator<Item = &'a String> {
         let plans = runtime.archives.iter();
         plans
-            .filter(|(name, plan)| self.of(name).is_none_or(|kept| kept.plan != **plan || kept.is_opening()))
+            .filter(|(name, plan)| {
+                self.of(name).is_none_or(|instance_archive| {
+                    instance_archive.plan != **plan || instance_archive.is_opening()
+                })
+            })
             .map(|(name, _)| name)
     }
 
     pub fn status(&self) -> Vec<ArchiveStatus> {
-        self.all().values().map(|running| running.kept.status()).collect()
+        self.all().values().map(|running| running.instance_archive.status()).collect()
     }
 
     pub fn measure(&self) {
         self.status().iter().for_each(show);
     }
 
-    fn known(&self, instance: &str) -> Result<Arc<KeptArchive>, CommandError> {
+    fn known(&self, instance: &str) -> Result<Arc<InstanceArchive>, CommandError> {
         self.of(instance).ok_or_else(|| {
             CommandError::NotFound(match self.current.get().neighbours.deployment.instances.get(instance) {
                 Some(known) if known.binlog.is_some() => {
@@ -160,16 +170,16 @@ impl Binlogs for NodeArchives {
     }
 }
 
-async fn run(kept: Arc<KeptArchive>) {
-    let kept = &*kept;
-    kept.archiver.run(move || server::run(kept).boxed()).await;
+async fn run(instance_archive: Arc<InstanceArchive>) {
+    let instance_archive = &*instance_archive;
+    instance_archive.archiver.run(move || server::run(instance_archive).boxed()).await;
 }
 
 fn duty(runtime: &Runtime, instance: &str) -> ArchiveDuty {
     let capture =
-        runtime.served(instance).and_then(|post| post.captured.as_ref()).map(|captured| &captured.args);
+        runtime.served(instance).and_then(|worker| worker.captured.as_ref()).map(|captured| &captured.args);
     let (health, neighbours) =
-        (capture.map(|args| args.board.get()).unwrap_or_default(), &runtime.neighbours);
+        (capture.map(|args| args.status_cell.get()).unwrap_or_default(), &runtime.neighbours);
     let members = neighbours.members.borrow().clone();
     let lives = |(id, _): &(String, String)| {
         *id != neighbours.own && members.get(id).is_some_and(|member| member.alive)
@@ -181,7 +191,7 @@ fn duty(runtime: &Runtime, instance: &str) -> ArchiveDuty {
             .filter(|_| health.captures)
             .and_then(|args| CapturedServer::newest_of(&args.buffer.catalog())),
         capture_runs: health.captures && health.running,
-        standstill: health.standstill,
+        stop_reason: health.stop_reason,
         is_read_by_channel: neighbours.deployment.is_read_by_channel(instance),
         others: others.map(|(name, peer)| Member { name, peer, zone: String::new() }).collect(),
     }

@@ -3,7 +3,7 @@
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_actors::archiver::mirror::{ArchivePart, ArchivePeers, ArchiveRequest};
-use weft_core::site::Member;
+use weft_core::cluster::site::Member;
 
 use crate::node::rpc::{NodeRequest, Payload, RequestKind, Rpc};
 

@@ -6,53 +6,61 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::time::sleep;
 use weft_actors::archiver::ArchiveTask;
-use weft_core::stop::StopCode;
-use weft_mysql::serve::{BinlogServer, GrantedRights, ServerOptions};
+use weft_core::common::stop::StopCode;
+use weft_mysql::serve::{BinlogServer, PrivilegeCache, ServerOptions};
 use weft_storage::data::write_atomically;
 
-use super::gauge;
-use super::kept::KeptArchive;
+use super::archive_lag;
+use super::instance_archive::InstanceArchive;
 use crate::config::BinlogListener;
 
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 /// Call it once the archive is loaded. It never returns.
-pub(super) async fn run(kept: &KeptArchive) {
+pub(super) async fn run(instance_archive: &InstanceArchive) {
     let listening = async {
-        match &kept.plan.listener {
-            Some(listener) => listen(kept, listener).await,
-            None => kept.is_open.set(true),
+        match &instance_archive.plan.listener {
+            Some(listener) => listen(instance_archive, listener).await,
+            None => instance_archive.is_open.set(true),
         }
     };
-    let measuring = gauge::keep_measuring(kept.archive(), kept.servers.clone(), &kept.server, &kept.lead);
+    let measuring = archive_lag::keep_measuring(
+        instance_archive.archive(),
+        instance_archive.servers.clone(),
+        &instance_archive.server,
+        &instance_archive.lead,
+    );
     tokio::join!(listening, measuring);
 }
 
-async fn listen(kept: &KeptArchive, BinlogListener { address, accounts, .. }: &BinlogListener) {
-    let path = kept.plan.directory.join("rights");
+async fn listen(
+    instance_archive: &InstanceArchive,
+    BinlogListener { address, accounts, .. }: &BinlogListener,
+) {
+    let path = instance_archive.plan.directory.join("rights");
     let granted = std::fs::read_to_string(&path).unwrap_or_default();
-    let keep_rights = move |granted: &str| {
+    let save_privileges = move |granted: &str| {
         if let Err(error) = write_atomically(&path, granted.as_bytes()) {
             tracing::warn!(path = %path.display(), %error, "the privileges of the binlog server's accounts could not be saved");
             // The old file may list privileges that have been revoked.
             let _ = std::fs::remove_file(&path);
         }
     };
-    let server = kept.server.get_or_init(|| {
+    let server = instance_archive.server.get_or_init(|| {
         BinlogServer::new(ServerOptions {
-            instance: kept.plan.instance.clone(),
-            archive: kept.archive().clone(),
-            servers: kept.servers.clone(),
+            instance: instance_archive.plan.instance.clone(),
+            archive: instance_archive.archive().clone(),
+            servers: instance_archive.servers.clone(),
             accounts: accounts.reveal().clone(),
-            tls: kept.plan.tls.0.clone(),
-            rights: GrantedRights::new(&granted, Box::new(keep_rights)),
+            tls: instance_archive.plan.tls.0.clone(),
+            rights: PrivilegeCache::new(&granted, Box::new(save_privileges)),
         })
     });
     loop {
         match TcpListener::bind((address.host.as_str(), address.port)).await {
             Ok(listener) => {
-                kept.is_open.set(true);
-                kept.archiver.report(ArchiveTask::Listening, None);
+                instance_archive.is_open.set(true);
+                instance_archive.archiver.report(ArchiveTask::Listening, None);
                 server.serve(listener).await;
             }
             Err(error) => {
@@ -60,7 +68,9 @@ async fn listen(kept: &KeptArchive, BinlogListener { address, accounts, .. }: &B
                     "the binlog server cannot listen on {address}: {error}. Free the port, or set another \
                      address in the instance's binlog.listen"
                 );
-                kept.archiver.report(ArchiveTask::Listening, Some(StopCode::BinlogServerClosed.because(why)));
+                instance_archive
+                    .archiver
+                    .report(ArchiveTask::Listening, Some(StopCode::BinlogServerClosed.because(why)));
                 sleep(AGAIN_AFTER).await;
             }
         }

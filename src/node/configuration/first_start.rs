@@ -11,7 +11,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 use weft_actors::direction::args::StartObstacle;
 
-use super::findings::Examination;
+use super::database_checks::DatabaseCheck;
 use super::settings::ClusterSettings;
 use crate::check::acceptance::{accept_flags, codes_of, quote};
 use crate::check::{Finding, Level};
@@ -44,7 +44,7 @@ impl FirstStarts {
     async fn run(&self, deployment: Arc<Deployment>) -> RecentCheck {
         let (trial, heard, began) = (&self.settings.trial, &self.settings.heard, Instant::now());
         let findings =
-            Examination { trial, heard, new: &deployment, patience: PATIENCE }.of_instances().await;
+            DatabaseCheck { trial, heard, new: &deployment, patience: PATIENCE }.of_instances().await;
         RecentCheck { deployment, findings, expires: Instant::now() + began.elapsed().max(REUSE_MIN) }
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use weft_core::site::SiteState;
+use weft_core::cluster::site::SiteState;
 
 use crate::config::nodes_in;
 
@@ -44,7 +44,7 @@ pub fn refuse_site_without_nodes(running: &str, new: &str) -> Result<(), String>
 
 #[cfg(test)]
 mod tests {
-    use weft_core::site::Configured;
+    use weft_core::cluster::site::Configured;
 
     use super::*;
 

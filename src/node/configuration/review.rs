@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::admin::Acceptance;
 use crate::check::acceptance::{accept_flags, codes_of, quote};
 use crate::check::{Finding, Level};
-use crate::config::changes::{Changes, Extent};
+use crate::config::changes::{ChangeExtent, Changes};
 use crate::config::{Channel, Deployment};
 
 /// The result of comparing the findings with what the operator accepts.
@@ -64,14 +64,14 @@ impl<'a> Review<'a> {
 }
 
 /// Whether a finding about a channel prevents a change of this extent.
-fn prevents(finding: &Finding<String>, extent: Extent) -> bool {
+fn prevents(finding: &Finding<String>, extent: ChangeExtent) -> bool {
     match extent {
         // A new site's nodes may not run yet. They check the channel before it applies its first change.
-        Extent::Added => finding.level == Level::Error,
+        ChangeExtent::Added => finding.level == Level::Error,
         // Nothing checks a running channel again.
-        Extent::Redefined => finding.level == Level::Error || finding.is_inconclusive(),
+        ChangeExtent::Redefined => finding.level == Level::Error || finding.is_inconclusive(),
         // An operator must be able to throttle a channel during an outage.
-        Extent::Tuned => finding.level == Level::Error && !finding.is_inconclusive(),
+        ChangeExtent::Tuned => finding.level == Level::Error && !finding.is_inconclusive(),
     }
 }
 

@@ -18,19 +18,19 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 use weft_actors::ports::Clock;
 use weft_actors::site::{Group, removed_line};
-use weft_core::site::rollout::{LateNode, Rollout};
-use weft_core::site::{
-    CommandRefusal, CommandVerdict, Configured, Edition, Member, Published, SiteCommand, SiteState,
-    file_digest, takes_file,
+use weft_core::cluster::site::rollout::{LateNode, Rollout};
+use weft_core::cluster::site::{
+    CommandRefusal, CommandVerdict, ConfigVersion, Configured, Member, PublishedConfig, SiteCommand,
+    SiteState, file_digest, takes_file,
 };
 
 use crate::admin::{Applied, ApplyDepth, CommandError, Edit};
 use crate::check;
 use crate::config::{ConfigError, Deployment, Node, difference};
 use crate::node::configuration::removal::removed_by;
-use crate::node::configuration::trial::Trial;
+use crate::node::configuration::trial::ConfigurationTrial;
 use crate::node::error::NodeError;
-use crate::node::neighbours::heard::{ALIVE_MAX, Heard, config_text};
+use crate::node::neighbours::reports::{ALIVE_MAX, PeerReports, config_text};
 use crate::node::rpc::{NodeRequest, RequestKind, Rpc};
 use crate::node::runtime::CurrentRuntime;
 use crate::node::wall_clock::WallClock;
@@ -41,7 +41,7 @@ const CHANGED_SINCE_PREVIEW: &str = "nothing was applied, because somebody chang
     preview; preview the change again";
 
 /// The configuration with which a node starts.
-pub enum Beginning {
+pub enum StartupConfiguration {
     /// The node's own file, which is to replace the site's configuration with the revision `over`. That is 0
     /// if the site has none.
     File { over: u64 },
@@ -53,7 +53,11 @@ pub enum Beginning {
 ///
 /// # Errors
 /// The file was changed so that rows would be lost.
-pub async fn begin(file: &Deployment, node: &Node, group: &Group) -> Result<Beginning, ConfigError> {
+pub async fn begin(
+    file: &Deployment,
+    node: &Node,
+    group: &Group,
+) -> Result<StartupConfiguration, ConfigError> {
     let state = group.state().borrow().clone();
     let agreed = state.config.as_ref();
     let alone = file.nodes_of_site(&node.site).count() == 1 && group.view().borrow().members.len() <= 1;
@@ -64,7 +68,7 @@ pub async fn begin(file: &Deployment, node: &Node, group: &Group) -> Result<Begi
                 running.check_transition(file).map_err(|problem| file.error(problem))?;
                 check::refuse_ran_before(&running, file, &node.site, &BTreeSet::new()).await?;
             }
-            Ok(Beginning::File { over: agreed.map_or(0, |agreed| agreed.revision) })
+            Ok(StartupConfiguration::File { over: agreed.map_or(0, |agreed| agreed.revision) })
         }
         Some(agreed) => {
             let changes = difference(&agreed.text, file.text());
@@ -77,7 +81,7 @@ pub async fn begin(file: &Deployment, node: &Node, group: &Group) -> Result<Begi
                     file.file.display()
                 );
             }
-            Ok(Beginning::Agreed(agreed.text.clone()))
+            Ok(StartupConfiguration::Agreed(agreed.text.clone()))
         }
     }
 }
@@ -121,7 +125,7 @@ pub async fn other_than(group: &Group, text: &str, over: u64) -> String {
 /// Hands this node's instances to other nodes, because it cannot use the site's configuration. The node
 /// becomes eligible again once it has loaded a configuration and resumed its membership. This function never
 /// returns.
-pub async fn give_way(group: &Group, node: &str) -> Infallible {
+pub async fn drain_self(group: &Group, node: &str) -> Infallible {
     let leaves = group.state().borrow().draining.contains(node);
     if !leaves && let Err(error) = group.propose(SiteCommand::Drain { node: node.to_owned() }).await {
         tracing::debug!(%error, "cannot ask the other nodes of the site to take over");
@@ -151,15 +155,15 @@ pub struct ClusterSettings {
     pub group: Group,
     pub current: CurrentRuntime,
     pub rpc: Rpc,
-    pub trial: Trial,
+    pub trial: ConfigurationTrial,
     /// The latest status reports of the other nodes.
-    pub heard: Heard,
+    pub heard: PeerReports,
 }
 
 /// Sends a new configuration to another site. With `None`, it changes nothing, and only asks why removed
 /// nodes have not left that site's group yet.
 #[derive(Serialize, Deserialize)]
-pub struct ProposedConfiguration(pub Option<Published>);
+pub struct ProposedConfiguration(pub Option<PublishedConfig>);
 
 impl NodeRequest for ProposedConfiguration {
     const KIND: RequestKind = RequestKind::Settings;
@@ -201,8 +205,8 @@ impl ClusterSettings {
         if depth == ApplyDepth::DryRun {
             return Ok(applied);
         }
-        let edition = Edition::after(running.config.as_ref(), WallClock.now(), &self.node.site);
-        let published = Published { text: new.text().to_owned(), edition };
+        let edition = ConfigVersion::after(running.config.as_ref(), WallClock.now(), &self.node.site);
+        let published = PublishedConfig { text: new.text().to_owned(), edition };
         match self.agree(&published, &running).await? {
             CommandVerdict::Refused(refusal) => return Err(refused(refusal.to_string())),
             CommandVerdict::Changed | CommandVerdict::Unchanged => {}
@@ -233,7 +237,7 @@ impl ClusterSettings {
     async fn wait_until_all_run(
         &self,
         new: &Deployment,
-        published: &Published,
+        published: &PublishedConfig,
         missed_by: impl Fn(&str) -> bool,
     ) -> Result<Vec<String>, CommandError> {
         let (began, mut rollout) = (Instant::now(), Rollout::default());
@@ -287,9 +291,7 @@ impl ClusterSettings {
     pub async fn answer(&self, proposed: ProposedConfiguration) -> Result<Option<String>, String> {
         match proposed.0 {
             None => Ok(self.what_keeps_removed().await),
-            Some(published) => {
-                self.go_over_to(&published).await.map(|()| None).map_err(|error| error.to_string())
-            }
+            Some(published) => self.adopt(&published).await.map(|()| None).map_err(|error| error.to_string()),
         }
     }
 
@@ -299,13 +301,15 @@ impl ClusterSettings {
         &self,
         site: &str,
         new: &Deployment,
-        published: Option<&Published>,
+        published: Option<&PublishedConfig>,
     ) -> Result<Option<String>, String> {
         let proposed = ProposedConfiguration(published.cloned());
         let neighbours = self.current.get().neighbours.clone();
         let mut nodes = neighbours.all();
         nodes.retain(|id, _| neighbours.site_of(id).as_deref() == Some(site));
-        nodes.extend(new.nodes_of_site(site).map(|node| (node.id.clone(), node.called_at().to_string())));
+        nodes.extend(
+            new.nodes_of_site(site).map(|node| (node.id.clone(), node.advertised_address().to_string())),
+        );
         // All nodes are asked at once, because each dead node would cost a timeout, and a duplicate request
         // is harmless.
         let mut answers: FuturesUnordered<_> = nodes
@@ -335,7 +339,7 @@ impl ClusterSettings {
     /// # Errors
     /// This site's configuration was applied later and takes precedence at all sites, or this site does not
     /// agree.
-    pub async fn go_over_to(&self, published: &Published) -> Result<(), CommandError> {
+    pub async fn adopt(&self, published: &PublishedConfig) -> Result<(), CommandError> {
         loop {
             let present = self.group.read().await;
             let present = present.map_err(|error| CommandError::Conflict(error.to_string()))?;
@@ -367,10 +371,10 @@ impl ClusterSettings {
     /// Proposes the configuration to this site's group, as the replacement for the one in `present`.
     async fn agree(
         &self,
-        published: &Published,
+        published: &PublishedConfig,
         present: &SiteState,
     ) -> Result<CommandVerdict, CommandError> {
-        let Published { text, edition } = published.clone();
+        let PublishedConfig { text, edition } = published.clone();
         let removed = removed_by(&text, present, &self.node.site);
         let over = present.config.as_ref().map_or(0, |config| config.revision);
         let command = SiteCommand::Configure { text, file: None, edition: Some(edition), removed, over };
@@ -380,7 +384,7 @@ impl ClusterSettings {
 
 /// If two configurations are applied concurrently, the later one wins. This returns an error to whoever
 /// applied the other.
-fn refuse_overruled(held: &Configured, published: &Published) -> Result<(), CommandError> {
+fn refuse_overruled(held: &Configured, published: &PublishedConfig) -> Result<(), CommandError> {
     if !held.overrules(published) {
         return Ok(());
     }

@@ -8,7 +8,7 @@ use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
-use weft_core::site::Member;
+use weft_core::cluster::site::Member;
 
 use crate::check;
 use crate::config::{ConfigError, Deployment, Node};
@@ -22,7 +22,7 @@ use crate::node::runtime::CurrentRuntime;
 const LOOK_MAX: Duration = Duration::from_millis(3500);
 
 /// Tests whether this node and the others can use a configuration, without loading it.
-pub struct Trial {
+pub struct ConfigurationTrial {
     pub node: Node,
     /// The configuration file with which the node was started.
     pub file: Deployment,
@@ -69,7 +69,7 @@ impl NodeRequest for ReusingTrial {
     }
 }
 
-impl Trial {
+impl ConfigurationTrial {
     /// Tests the configuration on all reachable nodes that `new` does not remove. See [`ReusingTrial`] for
     /// `reused`.
     ///
@@ -80,7 +80,7 @@ impl Trial {
         let mut asked: BTreeSet<(String, String)> =
             self.current.get().neighbours.under(new).into_iter().collect();
         let configured = new.nodes.values().filter(|node| node.id != self.node.id);
-        asked.extend(configured.map(|node| (node.id.clone(), node.called_at().to_string())));
+        asked.extend(configured.map(|node| (node.id.clone(), node.advertised_address().to_string())));
         let others = asked.into_iter().map(async |(name, peer)| {
             let to = Member { name, peer, zone: String::new() };
             let refusal = self.ask(&to, new.text(), reused).await?;
@@ -119,8 +119,8 @@ impl Trial {
     /// heartbeats, or none.
     fn reads(&self, instance: &str) -> bool {
         let runtime = self.current.get();
-        let captured = runtime.served(instance).and_then(|post| post.captured.as_ref());
-        captured.is_some_and(|captured| captured.args.board.get().running)
+        let captured = runtime.served(instance).and_then(|worker| worker.captured.as_ref());
+        captured.is_some_and(|captured| captured.args.status_cell.get().running)
     }
 
     /// Returns why this node cannot use the configuration, or `None` if it has found no problem.
@@ -132,7 +132,7 @@ impl Trial {
             Err(error) => return Some(format!("the configuration could not be validated: {error}")),
         };
         let present = self.current.get().neighbours.deployment.clone();
-        if let Some(key) = present.changes_start(&new, &self.node.id, &self.file) {
+        if let Some(key) = present.changed_startup_key(&new, &self.node.id, &self.file) {
             return Some(format!(
                 "config key {key} takes effect only when a node starts. Change it in the file of node {}, \
                  restart that node, and then run weft apply",

@@ -7,14 +7,14 @@ use tokio_util::sync::CancellationToken;
 use weft_actors::binlog::args::ReplicatorArgs;
 use weft_actors::feed::failover::translate;
 use weft_actors::feed::reader::{FeedPart, FeedReader};
-pub(super) use weft_core::feed::error::reconfigured;
-use weft_core::feed::error::{FeedError, FeedErrorKind};
-use weft_core::feed::failover::notice::FailoverNotice;
-use weft_core::feed::position::FeedStart;
-use weft_core::tables::TableFilter;
+use weft_core::common::tables::TableFilter;
+pub(super) use weft_core::outputs::feed::error::reconfigured;
+use weft_core::outputs::feed::error::{FeedError, FeedErrorKind};
+use weft_core::outputs::feed::failover::notice::FailoverNotice;
+use weft_core::outputs::feed::position::FeedStart;
 
-use super::existing::{TableReader, require_keys};
-use super::hidden::require_traceable;
+use super::existing_rows::{TableReader, require_keys};
+use super::masked_tables::require_traceable;
 use super::pace::PacedReader;
 use crate::admin::feeds::FeedRequest;
 use crate::config::Feed;
@@ -36,8 +36,8 @@ pub(super) fn known<'a>(runtime: &'a Runtime, name: &str) -> Result<&'a Feed, Fe
 
 /// Returns `None` if the feed's instance is at another site, or the node has no configuration open.
 pub(super) fn capture<'a>(runtime: &'a Runtime, feed: &Feed) -> Option<&'a Arc<ReplicatorArgs>> {
-    let post = runtime.posts.iter().find(|post| post.instance == feed.from)?;
-    post.captured.as_ref().map(|captured| &captured.args)
+    let worker = runtime.workers.iter().find(|worker| worker.instance == feed.from)?;
+    worker.captured.as_ref().map(|captured| &captured.args)
 }
 
 pub(super) async fn open(

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::boards::FeedBoards;
+use super::registry::FeedRegistry;
 use super::threads;
 use crate::memory::give_back_free_pages;
 
@@ -14,12 +14,12 @@ use crate::memory::give_back_free_pages;
 const RETURN_EVERY: Duration = Duration::from_secs(5);
 
 /// Runs for as long as it is awaited.
-pub(super) async fn keep_returning(boards: &FeedBoards) {
+pub(super) async fn keep_returning(registry: &FeedRegistry) {
     // A connection frees its buffers a moment after its reader has left, so each departure counts for two rounds.
     let (mut gone_earlier, mut gone_last) = (0, 0);
     loop {
         sleep(RETURN_EVERY).await;
-        let gone = boards.readers_gone();
+        let gone = registry.readers_gone();
         if gone > gone_earlier {
             let _ = threads::handle().spawn_blocking(give_back_free_pages).await;
         }

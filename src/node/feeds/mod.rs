@@ -5,26 +5,26 @@
 //! | `threads` | The low-priority thread pool that produces the lines. |
 //! | `pace` | Throttles readers while a channel catches up. |
 //! | `memory` | Returns the memory of readers that have left. |
-//! | `existing` | Reads the existing rows of tables. |
-//! | `hidden` | Checks that masked and filtered tables can be followed. |
+//! | `existing_rows` | Reads the existing rows of tables. |
+//! | `masked_tables` | Checks that masked and filtered tables can be followed. |
 //! | `local` | Reads from this node's own history. |
 //! | `relay` | Reads through the node that serves the instance, when necessary. |
-//! | `boards` | Tracks readers and sinks. |
-//! | `answer` | Streams one response. |
+//! | `registry` | Tracks readers and sinks. |
+//! | `response` | Streams one response. |
 //! | `publish` | Connects a publisher to its sink and its feed. |
-//! | `orders` | Handles operators' commands and queries. |
+//! | `commands` | Handles operators' commands and queries. |
 //! | `view` | Builds the status and the metrics. |
 
-mod answer;
-mod boards;
-mod existing;
-mod hidden;
+mod commands;
+mod existing_rows;
 mod local;
+mod masked_tables;
 mod memory;
-mod orders;
 mod pace;
 mod publish;
+mod registry;
 mod relay;
+mod response;
 mod threads;
 mod view;
 
@@ -37,32 +37,32 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use weft_actors::site::Group;
 use weft_actors::status::feed::FeedStatus;
-use weft_core::feed::error::{FeedError, FeedErrorKind};
+use weft_core::outputs::feed::error::{FeedError, FeedErrorKind};
 
 use crate::admin::CommandError;
 use crate::admin::feeds::{FeedCommanded, FeedRequest, FeedTable, FeedVerb, Feeds};
 use crate::node::rpc::Rpc;
 use crate::node::runtime::{CurrentRuntime, Runtime};
-use answer::Answer;
-use boards::FeedBoards;
-pub use orders::FeedOrders;
+pub use commands::FeedOrders;
+use registry::FeedRegistry;
 pub use relay::Relays;
+use response::FeedResponse;
 
 pub struct NodeFeeds {
     pub relays: Arc<Relays>,
     pub orders: FeedOrders,
     current: CurrentRuntime,
     group: Group,
-    boards: Arc<FeedBoards>,
+    registry: Arc<FeedRegistry>,
 }
 
 impl NodeFeeds {
     pub fn new(current: CurrentRuntime, group: Group, rpc: Rpc) -> NodeFeeds {
-        let boards = Arc::new(FeedBoards::default());
+        let registry = Arc::new(FeedRegistry::default());
         let relays = Arc::new(Relays::new(current.clone(), rpc.clone()));
         let orders =
-            FeedOrders { current: current.clone(), group: group.clone(), rpc, boards: boards.clone() };
-        NodeFeeds { relays, orders, current, group, boards }
+            FeedOrders { current: current.clone(), group: group.clone(), rpc, registry: registry.clone() };
+        NodeFeeds { relays, orders, current, group, registry }
     }
 
     /// Publishes the feeds of the instances that this node serves, and throttles readers. Runs until the
@@ -70,28 +70,29 @@ impl NodeFeeds {
     pub async fn attend(&self, runtime: &Arc<Runtime>) {
         let mut sending = JoinSet::new();
         for feed in runtime.sinks.keys() {
-            let board = self.boards.sink(feed);
-            let sent = publish::keep_sending(runtime.clone(), feed.clone(), self.group.clone(), board);
+            let status_cell = self.registry.sink(feed);
+            let sent = publish::keep_sending(runtime.clone(), feed.clone(), self.group.clone(), status_cell);
             sending.spawn_on(sent.boxed(), threads::handle());
         }
-        tokio::join!(pace::keep_ration(runtime), memory::keep_returning(&self.boards));
+        tokio::join!(pace::keep_ration(runtime), memory::keep_returning(&self.registry));
         std::future::pending().await
     }
 
     /// Returns this node's part of the status of all feeds.
     pub fn status(&self, runtime: &Runtime) -> Vec<FeedStatus> {
-        view::own(runtime, &self.boards)
+        view::own(runtime, &self.registry)
     }
 
     pub fn measure(&self) {
-        view::measure(&self.status(&self.current.get()), &self.boards);
+        view::measure(&self.status(&self.current.get()), &self.registry);
     }
 }
 
 impl Feeds for NodeFeeds {
     fn read(&self, request: FeedRequest) -> BoxFuture<'_, Result<mpsc::Receiver<Bytes>, FeedError>> {
         let (begun, has_begun) = oneshot::channel();
-        let answer = Answer::new(request, self.current.clone(), self.relays.clone(), self.boards.clone());
+        let answer =
+            FeedResponse::new(request, self.current.clone(), self.relays.clone(), self.registry.clone());
         threads::handle().spawn(answer.run(begun).boxed());
         let broke = |_| {
             Err(FeedErrorKind::Unavailable

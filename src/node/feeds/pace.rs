@@ -1,5 +1,5 @@
 //! Throttles feed readers that are behind, while a channel is catching up on a busy machine. See
-//! [`ReaderRation`].
+//! [`ReaderCpuBudget`].
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -12,13 +12,13 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::time::{Instant, Sleep, sleep};
-use weft_actors::board::Board;
 use weft_actors::feed::reader::{FeedPart, FeedReader};
 use weft_actors::metrics;
 use weft_actors::ports::Clock;
 use weft_actors::publisher::ports::FeedParts;
-use weft_core::feed::error::FeedError;
-use weft_core::feed::ration::{ProcessorTicks, ReaderRation};
+use weft_actors::shared_cell::SharedCell;
+use weft_core::outputs::feed::error::FeedError;
+use weft_core::outputs::feed::throttle::{ProcessorTicks, ReaderCpuBudget};
 
 use crate::node::runtime::Runtime;
 use crate::node::wall_clock::WallClock;
@@ -35,7 +35,7 @@ pub(super) async fn keep_ration(runtime: &Runtime) {
     let processors = std::thread::available_parallelism().map_or(1, |count| count.get() as u32);
     let mut before = None;
     while !runtime.neighbours.deployment.feeds.is_empty() {
-        let catches_up = runtime.posts.iter().any(|post| post.has_channel_catching_up(WallClock.now()));
+        let catches_up = runtime.workers.iter().any(|worker| worker.has_channel_catching_up(WallClock.now()));
         // The file is read only during a catch-up, which takes milliseconds with many processors. The machine
         // counts as busy until the second sample.
         let stat = catches_up.then(|| std::fs::read_to_string("/proc/stat").unwrap_or_default());
@@ -43,7 +43,7 @@ pub(super) async fn keep_ration(runtime: &Runtime) {
         let is_due = ticks.is_some_and(|ticks| before.is_none_or(|before| ticks.were_busy_since(before)));
         runtime
             .reader_ration
-            .update(|ration| *ration = is_due.then(|| ration.unwrap_or(ReaderRation::of(processors))));
+            .update(|ration| *ration = is_due.then(|| ration.unwrap_or(ReaderCpuBudget::of(processors))));
         before = ticks;
         sleep(LOOK_EVERY).await;
     }
@@ -78,13 +78,13 @@ impl FeedParts for PacedReader {
 }
 
 struct ReaderPace {
-    ration: Board<Option<ReaderRation>>,
+    ration: SharedCell<Option<ReaderCpuBudget>>,
     pause: Option<Pin<Box<Sleep>>>,
     pauses: Counter,
 }
 
 impl ReaderPace {
-    fn new(ration: Board<Option<ReaderRation>>) -> ReaderPace {
+    fn new(ration: SharedCell<Option<ReaderCpuBudget>>) -> ReaderPace {
         ReaderPace { ration, pause: None, pauses: metrics::FEED_PAUSES.counter(&[]) }
     }
 
@@ -133,9 +133,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn work_pauses_between_its_turns_only_while_there_is_a_ration() {
-        let mut pace = ReaderPace::new(Board::default());
+        let mut pace = ReaderPace::new(SharedCell::default());
         assert_eq!(work(&mut pace).await, Duration::ZERO);
-        pace.ration.set(Some(ReaderRation::of(1)));
+        pace.ration.set(Some(ReaderCpuBudget::of(1)));
         assert!(work(&mut pace).await >= Duration::from_millis(250));
         pace.ration.set(None);
         work(&mut pace).await;

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use weft_actors::board::Board;
 use weft_actors::publisher::ports::{FeedParts, SinkPorts};
 use weft_actors::publisher::status::SinkStatus;
 use weft_actors::publisher::{self, PublisherArgs};
+use weft_actors::shared_cell::SharedCell;
 use weft_actors::site::Group;
-use weft_core::feed::batching::BatchRules;
-use weft_core::feed::error::FeedError;
-use weft_core::feed::position::{FeedPosition, FeedStart};
+use weft_core::outputs::feed::batching::BatchRules;
+use weft_core::outputs::feed::error::FeedError;
+use weft_core::outputs::feed::position::{FeedPosition, FeedStart};
 use weft_sinks::{Publisher, SinkError, SinkKind};
 
 use super::local;
@@ -29,11 +29,11 @@ pub(super) async fn keep_sending(
     runtime: Arc<Runtime>,
     name: String,
     group: Group,
-    board: Board<SinkStatus>,
+    status_cell: SharedCell<SinkStatus>,
 ) {
     let (deployment, sink) = (&runtime.neighbours.deployment, &runtime.sinks[&name]);
     let feed = &deployment.feeds[&name];
-    let Some(post) = runtime.posts.iter().find(|post| post.instance == feed.from) else { return };
+    let Some(worker) = runtime.workers.iter().find(|worker| worker.instance == feed.from) else { return };
     let args = PublisherArgs {
         feed: name.clone(),
         copies: feed.copies,
@@ -45,11 +45,11 @@ pub(super) async fn keep_sending(
             in_transactions: sink.options.exactly_once,
             is_webhook: sink.kind == SinkKind::Webhook,
         },
-        post: post.clone(),
+        worker: worker.clone(),
         group,
         clock: Arc::new(WallClock),
         ports: Arc::new(ConfiguredSink { runtime: runtime.clone(), feed: name }),
-        board,
+        status_cell,
     };
     publisher::run(args).await;
 }

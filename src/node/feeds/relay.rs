@@ -12,10 +12,10 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use weft_actors::feed::reader::{FeedPart, ReaderPlace};
-use weft_core::feed::error::{FeedError, FeedErrorKind};
-use weft_core::feed::output::FeedOutput;
-use weft_core::link::message::CALL_BYTES_MAX;
-use weft_core::site::Member;
+use weft_core::cluster::site::Member;
+use weft_core::outputs::feed::error::{FeedError, FeedErrorKind};
+use weft_core::outputs::feed::output::FeedOutput;
+use weft_core::transport::link::message::CALL_BYTES_MAX;
 
 use super::local::{LocalReader, known};
 use super::threads;

@@ -7,11 +7,11 @@ use weft_actors::metrics;
 use weft_actors::ports::Clock;
 use weft_actors::status::ChannelState;
 use weft_actors::status::feed::{FeedStatus, READERS_LISTED_MAX, ReaderStatus};
-use weft_core::stop::StopCode;
-use weft_core::time::Micros;
+use weft_core::common::stop::StopCode;
+use weft_core::common::time::Micros;
 
-use super::boards::{FeedBoards, ReaderBoard};
 use super::local::capture;
+use super::registry::{FeedRegistry, ReaderProgress};
 use crate::config::Feed;
 use crate::node::runtime::Runtime;
 use crate::node::wall_clock::WallClock;
@@ -33,12 +33,12 @@ fn lag_ms(time: Micros) -> u64 {
 
 /// Returns every feed with its readers at this node. The other fields are filled in only if this node serves
 /// the feed's instance.
-pub(super) fn own(runtime: &Runtime, boards: &FeedBoards) -> Vec<FeedStatus> {
-    let readers: Vec<_> = boards.lock().readers.values().cloned().collect();
+pub(super) fn own(runtime: &Runtime, registry: &FeedRegistry) -> Vec<FeedStatus> {
+    let readers: Vec<_> = registry.lock().readers.values().cloned().collect();
     let feeds = runtime.neighbours.deployment.feeds.values().map(|feed| {
-        let its = readers.iter().filter(|board| board.request.feed == feed.name);
+        let its = readers.iter().filter(|status_cell| status_cell.request.feed == feed.name);
         let mut readers: Vec<ReaderStatus> =
-            its.filter_map(|board| reader(board, &runtime.neighbours.own)).collect();
+            its.filter_map(|status_cell| reader(status_cell, &runtime.neighbours.own)).collect();
         let reader_count = readers.len();
         readers.sort_by_key(|reader| std::cmp::Reverse(reader.lag_ms));
         readers.truncate(READERS_LISTED_MAX);
@@ -61,28 +61,28 @@ pub(super) fn own(runtime: &Runtime, boards: &FeedBoards) -> Vec<FeedStatus> {
             reader_count,
             readers,
         };
-        add_served(&mut status, runtime, feed, boards);
+        add_served(&mut status, runtime, feed, registry);
         status
     });
     feeds.collect()
 }
 
-fn add_served(status: &mut FeedStatus, runtime: &Runtime, feed: &Feed, boards: &FeedBoards) {
+fn add_served(status: &mut FeedStatus, runtime: &Runtime, feed: &Feed, registry: &FeedRegistry) {
     let Some(args) = capture(runtime, feed).filter(|_| runtime.serves(&feed.from)) else { return };
-    let (health, deployment) = (args.board.get(), &runtime.neighbours.deployment);
+    let (health, deployment) = (args.status_cell.get(), &runtime.neighbours.deployment);
     let range = range(args, &deployment.view(feed, None)).map(|range| range.map(|at| at.to_string()).into());
     (status.oldest, status.newest) = Option::<(String, String)>::unzip(range);
     (status.node, status.reason, status.code) = (Some(runtime.neighbours.own.clone()), None, None);
     status.state = if health.running { ChannelState::Running } else { ChannelState::Starting };
     if feed.to.is_some() {
-        let sink = boards.sink(&feed.name).get();
+        let sink = registry.sink(&feed.name).get();
         status.can_skip = sink.skip.is_some();
         (status.state, status.messages_sent) = (sink.state, sink.messages);
         (status.code, status.reason) = sink.reason.map(|reason| (reason.code, reason.text)).unzip();
         (status.position, status.lag_ms) = (sink.position.map(|at| at.to_string()), sink.time.map(lag_ms));
     }
-    let stands = health.reason.clone().filter(|_| health.is_interrupted()).or(health.standstill);
-    if let Some(why) = stands.filter(|_| status.state != ChannelState::Paused) {
+    let stop_reason = health.reason.clone().filter(|_| health.is_interrupted()).or(health.stop_reason);
+    if let Some(why) = stop_reason.filter(|_| status.state != ChannelState::Paused) {
         status.has_lost_changes = why.is_gap() && !deployment.is_read_by_channel(&feed.from);
         // A sink is rewound instead, so that it receives all rows again.
         status.can_skip = status.has_lost_changes && feed.to.is_none();
@@ -103,14 +103,14 @@ fn add_served(status: &mut FeedStatus, runtime: &Runtime, feed: &Feed, boards: &
     }
 }
 
-fn reader(board: &ReaderBoard, node: &str) -> Option<ReaderStatus> {
-    let (reached, records) = board.reached.get();
+fn reader(status_cell: &ReaderProgress, node: &str) -> Option<ReaderStatus> {
+    let (reached, records) = status_cell.reached.get();
     let reached = reached?;
     Some(ReaderStatus {
-        who: board.request.who.clone(),
-        address: board.request.address.clone(),
+        who: status_cell.request.who.clone(),
+        address: status_cell.request.address.clone(),
         node: node.to_owned(),
-        since_ms: board.since.0 / 1_000,
+        since_ms: status_cell.since.0 / 1_000,
         position: reached.position.to_string(),
         copying: reached.position.copy.is_some(),
         lag_ms: lag_ms(reached.time),
@@ -119,9 +119,9 @@ fn reader(board: &ReaderBoard, node: &str) -> Option<ReaderStatus> {
 }
 
 /// Sets the metrics of feeds. A feed that was removed, or that another node serves, reports zeros.
-pub(super) fn measure(own: &[FeedStatus], boards: &FeedBoards) {
+pub(super) fn measure(own: &[FeedStatus], registry: &FeedRegistry) {
     let names: BTreeSet<String> = {
-        let mut all = boards.lock();
+        let mut all = registry.lock();
         all.measured.extend(own.iter().map(|feed| feed.name.clone()));
         all.measured.clone()
     };

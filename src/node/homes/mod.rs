@@ -4,14 +4,14 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | `request` | The requests to the serving nodes. |
-//! | `keeper` | Stores the map, exchanges it, and closes buckets. |
+//! | `map_sync` | Stores the map, exchanges it, and closes buckets. |
 //! | `mover` | Carries out the moves to this site. |
 //! | `scanner` | Lists misrouted writes. |
-//! | `orders` | Handles an operator's request for a move. |
+//! | `move_command` | Handles an operator's request for a move. |
 
-mod keeper;
+mod map_sync;
+mod move_command;
 mod mover;
-mod orders;
 pub mod request;
 mod scanner;
 
@@ -22,11 +22,11 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use tokio::time::Instant;
 use weft_actors::job::Job;
-use weft_actors::referee::ports::HomeRules;
-use weft_core::filter::referee::{Case, PureRule};
-use weft_core::home::{SharedMap, bucket_of_case, is_overdue, rule_for, writers_of_case};
-use weft_core::instance::InstanceId;
-use weft_core::tables::TableName;
+use weft_actors::resolver::ports::HomeRules;
+use weft_core::cluster::home::{SharedMap, bucket_of_case, is_overdue, rule_for, writers_of_case};
+use weft_core::common::instance::InstanceId;
+use weft_core::common::tables::TableName;
+use weft_core::transport::filter::resolver::{ConflictCase, PureRule};
 
 use crate::admin::CommandError;
 use crate::admin::homes::{HomeMap, Homes, KeyHome, MisroutedList, MisroutedRow, MoveOrder, MoveResult};
@@ -51,12 +51,12 @@ impl NodeHomes {
     }
 
     async fn attend_to(&self, runtime: &Runtime, local: &LocalMap) -> Option<()> {
-        let post = runtime.posts.iter().find(|post| post.instance == local.instance)?;
-        let capture = &*post.captured.as_ref()?.args;
+        let worker = runtime.workers.iter().find(|worker| worker.instance == local.instance)?;
+        let capture = &*worker.captured.as_ref()?.args;
         let sites = self.sites(&local.options);
         let start = move || {
             local.known.send_replace(None);
-            let mut work = keeper::keep(local, sites);
+            let mut work = map_sync::keep(local, sites);
             work.push(mover::keep_moving(local, sites).boxed());
             work.push(scanner::keep_scanning(local, capture).boxed());
             Job::new(join_all(work).map(drop)).with_cleanup(async move {
@@ -64,7 +64,7 @@ impl NodeHomes {
                 local.waits_for.set(BTreeMap::new());
             })
         };
-        post.while_serving(start).await;
+        worker.while_serving(start).await;
         Some(())
     }
 
@@ -112,7 +112,7 @@ impl NodeHomes {
         }
     }
 
-    async fn rank(&self, instance: &str, table: &TableName, case: &Case) -> Option<PureRule> {
+    async fn rank(&self, instance: &str, table: &TableName, case: &ConflictCase) -> Option<PureRule> {
         let deployment = self.router.current.get().neighbours.deployment.clone();
         let has_table = |options: &&HomeOptions| {
             options.tables.contains_key(table) && options.instances.values().any(|one| one == instance)
@@ -155,7 +155,7 @@ impl HomeRules for NodeHomes {
         &'a self,
         instance: &'a str,
         table: &'a TableName,
-        case: &'a Case,
+        case: &'a ConflictCase,
     ) -> BoxFuture<'a, Option<PureRule>> {
         self.rank(instance, table, case).boxed()
     }
@@ -197,7 +197,7 @@ impl Homes for NodeHomes {
     ) -> BoxFuture<'_, Result<MoveResult, CommandError>> {
         async move {
             let options = self.options(&name)?;
-            orders::move_buckets(self.sites(&options), &order).await
+            move_command::move_buckets(self.sites(&options), &order).await
         }
         .boxed()
     }

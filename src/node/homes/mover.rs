@@ -8,8 +8,8 @@ use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use tokio::time::sleep;
-use weft_core::home::{BucketMove, HomeClaim, MapChange, MoveStep, SiteMap};
-use weft_core::instance::DirectionName;
+use weft_core::cluster::home::{BucketMove, HomeClaim, MapChange, MoveStep, SiteMap};
+use weft_core::common::instance::DirectionName;
 
 use super::request::{HomeQuestion, MapSites};
 use crate::barrier::Barrier;

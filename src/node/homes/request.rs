@@ -7,10 +7,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 use weft_actors::node::direction::RunningDirection;
-use weft_core::home::{BucketSet, HomeClaim, MapChange, MisroutedWrite, SharedMap, SiteMap};
-use weft_core::scn::Scn;
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
+use weft_core::cluster::home::{BucketSet, HomeClaim, MapChange, MisroutedWrite, SharedMap, SiteMap};
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
 
 use crate::admin::CommandError;
 use crate::config::HomeOptions;
@@ -56,7 +56,7 @@ pub enum HomeQuestion {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub enum HomeAnswer {
+pub enum HomeReply {
     Map(Option<Box<HomeReport>>),
     Inbound(Vec<InboundState>),
     OpenConflict(Option<u64>),
@@ -87,13 +87,13 @@ pub struct InboundState {
 
 impl InstanceRequest for HomeRequest {
     const KIND: RequestKind = RequestKind::Homes;
-    type Answer = HomeAnswer;
+    type Answer = HomeReply;
 
     fn is_for(&self, runtime: &Runtime, instance: &str) -> bool {
         runtime.serves(instance)
     }
 
-    async fn answer(self, runtime: &Runtime, instance: &str) -> Result<HomeAnswer, CommandError> {
+    async fn answer(self, runtime: &Runtime, instance: &str) -> Result<HomeReply, CommandError> {
         let HomeRequest { map, question } = self;
         let Some(local) = runtime.homes.get(&map).filter(|local| local.instance == instance) else {
             return Err(refused(format!(
@@ -105,11 +105,7 @@ impl InstanceRequest for HomeRequest {
     }
 }
 
-async fn carry_out(
-    question: HomeQuestion,
-    runtime: &Runtime,
-    local: &LocalMap,
-) -> Result<HomeAnswer, String> {
+async fn carry_out(question: HomeQuestion, runtime: &Runtime, local: &LocalMap) -> Result<HomeReply, String> {
     let map = match question {
         HomeQuestion::Stored => local.load().await?,
         HomeQuestion::Watch { after, within } => {
@@ -128,18 +124,18 @@ async fn carry_out(
             }
             Some(local.change(&MapChange::Claim { buckets, without }).await?)
         }
-        HomeQuestion::Inbound => return Ok(HomeAnswer::Inbound(inbound(runtime, local))),
+        HomeQuestion::Inbound => return Ok(HomeReply::Inbound(inbound(runtime, local))),
         HomeQuestion::OpenConflict { at_most } => {
             let tables: Vec<TableName> = local.options.tables.keys().cloned().collect();
             let newest = local.store.newest_open_conflict(&tables, at_most).await;
-            return newest.map(HomeAnswer::OpenConflict).map_err(|error| error.to_string());
+            return newest.map(HomeReply::OpenConflict).map_err(|error| error.to_string());
         }
         HomeQuestion::Misrouted { limit } => {
             let listed = local.store.misrouted(limit).await;
-            return listed.map(HomeAnswer::Misrouted).map_err(|error| error.to_string());
+            return listed.map(HomeReply::Misrouted).map_err(|error| error.to_string());
         }
     };
-    Ok(HomeAnswer::Map(map.map(|map| Box::new(report(local, &map)))))
+    Ok(HomeReply::Map(map.map(|map| Box::new(report(local, &map)))))
 }
 
 fn report(local: &LocalMap, map: &SiteMap) -> HomeReport {
@@ -153,20 +149,20 @@ fn report(local: &LocalMap, map: &SiteMap) -> HomeReport {
 }
 
 fn inbound(runtime: &Runtime, local: &LocalMap) -> Vec<InboundState> {
-    let posts = runtime.posts.iter().filter(|post| post.instance == local.instance);
-    let directions = posts.flat_map(|post| &post.directions);
+    let workers = runtime.workers.iter().filter(|worker| worker.instance == local.instance);
+    let directions = workers.flat_map(|worker| &worker.directions);
     let of_map =
         directions.filter(|one| local.options.directions.iter().any(|own| own.channel == one.channel));
     of_map.map(|direction| state_of(direction)).collect()
 }
 
 fn state_of(direction: &RunningDirection) -> InboundState {
-    let status = direction.board.get();
+    let status = direction.status_cell.get();
     let problem = if !status.shown_phase().runs() {
         Some("is not running. Run weft status to see why")
     } else if !status.held.is_empty() {
         Some("has held tables. Run weft held list to see them")
-    } else if direction.copy.standing.get().is_some() {
+    } else if direction.copy.current_status.get().is_some() {
         Some("is copying existing rows. Wait until the copy has finished")
     } else {
         None
@@ -187,7 +183,7 @@ pub struct MapSites<'a> {
 }
 
 impl MapSites<'_> {
-    async fn ask(self, site: &str, question: HomeQuestion) -> Result<HomeAnswer, String> {
+    async fn ask(self, site: &str, question: HomeQuestion) -> Result<HomeReply, String> {
         let map = self.options.name.clone();
         let instance =
             self.options.instances.get(site).ok_or_else(|| format!("map {map} has no site {site}"))?;
@@ -198,7 +194,7 @@ impl MapSites<'_> {
     /// Returns `None` if the site has not stored the map yet.
     pub async fn stored(self, site: &str) -> Result<Option<SharedMap>, String> {
         match self.ask(site, HomeQuestion::Stored).await? {
-            HomeAnswer::Map(report) => Ok(report.map(|report| report.shared)),
+            HomeReply::Map(report) => Ok(report.map(|report| report.shared)),
             _ => Err(other_release().to_string()),
         }
     }
@@ -206,8 +202,8 @@ impl MapSites<'_> {
     /// For the questions that return a map.
     pub async fn report(self, site: &str, question: HomeQuestion) -> Result<HomeReport, String> {
         match self.ask(site, question).await? {
-            HomeAnswer::Map(Some(report)) => Ok(*report),
-            HomeAnswer::Map(None) => {
+            HomeReply::Map(Some(report)) => Ok(*report),
+            HomeReply::Map(None) => {
                 Err(format!("site {site} has not stored the map {} yet", self.options.name))
             }
             _ => Err(other_release().to_string()),
@@ -216,21 +212,21 @@ impl MapSites<'_> {
 
     pub async fn inbound(self, site: &str) -> Result<Vec<InboundState>, String> {
         match self.ask(site, HomeQuestion::Inbound).await? {
-            HomeAnswer::Inbound(states) => Ok(states),
+            HomeReply::Inbound(states) => Ok(states),
             _ => Err(other_release().to_string()),
         }
     }
 
     pub async fn open_conflict(self, site: &str, at_most: u64) -> Result<Option<u64>, String> {
         match self.ask(site, HomeQuestion::OpenConflict { at_most }).await? {
-            HomeAnswer::OpenConflict(id) => Ok(id),
+            HomeReply::OpenConflict(id) => Ok(id),
             _ => Err(other_release().to_string()),
         }
     }
 
     pub async fn misrouted(self, site: &str, limit: usize) -> Result<Vec<MisroutedWrite>, String> {
         match self.ask(site, HomeQuestion::Misrouted { limit }).await? {
-            HomeAnswer::Misrouted(writes) => Ok(writes),
+            HomeReply::Misrouted(writes) => Ok(writes),
             _ => Err(other_release().to_string()),
         }
     }

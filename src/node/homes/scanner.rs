@@ -7,13 +7,13 @@ use std::time::Duration;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 use weft_actors::binlog::args::ReplicatorArgs;
-use weft_actors::caught::caught;
 use weft_actors::metrics;
-use weft_core::buffer::frame;
-use weft_core::home::{
+use weft_actors::panics::catch_panic;
+use weft_core::capture::buffer::frame;
+use weft_core::cluster::home::{
     LateWindow, MISROUTED_ROWS_MAX, MapChange, MisroutedKind, MisroutedWrite, SiteMap, WriteJudge,
 };
-use weft_core::scn::Scn;
+use weft_core::common::scn::Scn;
 
 use crate::node::serving::homes::LocalMap;
 
@@ -32,7 +32,8 @@ pub async fn keep_scanning(local: &LocalMap, capture: &ReplicatorArgs) {
     let mut last_problem = None;
     loop {
         local.until(|_| true).await;
-        let has_more = caught(scanner.round()).await.unwrap_or_else(|panicked| Err(panicked.to_string()));
+        let has_more =
+            catch_panic(scanner.round()).await.unwrap_or_else(|panicked| Err(panicked.to_string()));
         let problem = has_more.clone().err();
         if let Some(problem) = problem.as_ref().filter(|_| problem != last_problem) {
             tracing::warn!(map = local.options.name, instance = local.instance, %problem,

@@ -4,23 +4,23 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use weft_core::time::Micros;
-use weft_core::trace::times::Apart;
+use weft_core::common::time::Micros;
+use weft_core::outputs::trace::times::ClockOffset;
 
 /// After this many microseconds, a measurement may be replaced by a less exact one.
 const KEPT_US: u64 = 30_000_000;
 
 /// The best recent measurement for each node.
 #[derive(Clone, Default)]
-pub struct Clocks(Arc<Mutex<HashMap<String, (Apart, Micros)>>>);
+pub struct Clocks(Arc<Mutex<HashMap<String, (ClockOffset, Micros)>>>);
 
 impl Clocks {
     /// Records a measurement. `asked` and `answered` are times on this node's clock, and `theirs` is the time
     /// in the other node's reply.
     pub fn measured(&self, node: &str, asked: Micros, answered: Micros, theirs: Micros) {
-        let new = Apart::measured(asked, answered, theirs);
+        let new = ClockOffset::measured(asked, answered, theirs);
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_better = |(known, at): &(Apart, Micros)| {
+        let is_better = |(known, at): &(ClockOffset, Micros)| {
             // If the two measurements contradict each other, a clock was adjusted.
             let contradicts = known.ahead_us.abs_diff(new.ahead_us) > known.within_us + new.within_us;
             new.within_us <= known.within_us || contradicts || answered.since(*at) > KEPT_US
@@ -32,9 +32,9 @@ impl Clocks {
 
     /// Returns the node's clock minus this node's clock, or `None` if it was never measured. `own` is this
     /// node's id.
-    pub fn apart(&self, node: &str, own: &str) -> Option<Apart> {
+    pub fn apart(&self, node: &str, own: &str) -> Option<ClockOffset> {
         if node == own {
-            return Some(Apart { ahead_us: 0, within_us: 0 });
+            return Some(ClockOffset { ahead_us: 0, within_us: 0 });
         }
         self.0.lock().unwrap_or_else(PoisonError::into_inner).get(node).map(|(apart, _)| *apart)
     }

@@ -11,8 +11,8 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use weft_actors::site::{Group, OrderError};
 use weft_actors::task;
-use weft_core::site::SiteCommand;
-use weft_core::site::audit::Record;
+use weft_core::cluster::site::SiteCommand;
+use weft_core::cluster::site::audit::Record;
 
 use crate::node::rpc::{NodeRequest, Payload, RequestKind, Rpc};
 use crate::node::runtime::CurrentRuntime;
@@ -107,7 +107,7 @@ impl AuditLog {
                 // All nodes are asked at once, because a site stores a record only once.
                 let mut told: FuturesUnordered<_> = there.iter().map(|node| rpc.ask(node, &record)).collect();
                 while let Some(answer) = told.next().await {
-                    if matches!(answer, Ok(IsKept(true))) {
+                    if matches!(answer, Ok(AuditStored(true))) {
                         return;
                     }
                 }
@@ -117,28 +117,28 @@ impl AuditLog {
     }
 
     /// Stores a record that another site has sent.
-    pub async fn answer(&self, record: Record) -> IsKept {
+    pub async fn answer(&self, record: Record) -> AuditStored {
         let kept = timeout(NOTED_WITHIN, self.group.propose(SiteCommand::Note(record.cut()))).await;
-        IsKept(kept.is_ok_and(|kept| kept.is_ok()))
+        AuditStored(kept.is_ok_and(|kept| kept.is_ok()))
     }
 }
 
 impl NodeRequest for Record {
     const KIND: RequestKind = RequestKind::Audit;
-    type Answer = IsKept;
+    type Answer = AuditStored;
 }
 
-/// The reply that says whether the other site has stored a record. It is encoded as [`KEPT`], or as no bytes.
-pub struct IsKept(pub bool);
+/// The reply that says whether the other site has stored a record. It is encoded as [`STORED`], or as no bytes.
+pub struct AuditStored(pub bool);
 
-const KEPT: &[u8] = b"kept";
+const STORED: &[u8] = b"kept";
 
-impl Payload for IsKept {
+impl Payload for AuditStored {
     fn encode(&self) -> Vec<u8> {
-        if self.0 { KEPT.to_vec() } else { Vec::new() }
+        if self.0 { STORED.to_vec() } else { Vec::new() }
     }
 
-    fn decode(bytes: &[u8]) -> Result<IsKept, String> {
-        Ok(IsKept(bytes == KEPT))
+    fn decode(bytes: &[u8]) -> Result<AuditStored, String> {
+        Ok(AuditStored(bytes == STORED))
     }
 }

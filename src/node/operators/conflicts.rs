@@ -8,10 +8,10 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout_at};
-use weft_actors::node::post::Post;
-use weft_actors::referee::replay::replay;
-use weft_core::filter::verdict::Verdict;
-use weft_core::tables::TableName;
+use weft_actors::node::instance_worker::InstanceWorker;
+use weft_actors::resolver::replay::replay;
+use weft_core::common::tables::TableName;
+use weft_core::transport::filter::verdict::Verdict;
 
 use crate::admin::CommandError;
 use crate::admin::conflicts::{Conflict, ConflictList, ConflictQuery, ConflictSide, Conflicts};
@@ -19,10 +19,10 @@ use crate::config::Deployment;
 use crate::node::peers::forward::{self, InstanceRouter, not_open, other_release, refused};
 use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
-use crate::words::no_such_conflict;
-use weft_mysql::apply::docket::ServerDocket;
-use weft_mysql::apply::docket::log::{ConflictEntry, ConflictSelection, RecordedSide};
+use crate::phrases::no_such_conflict;
 use weft_mysql::apply::history::TargetHistory;
+use weft_mysql::apply::pending_conflicts::ServerConflicts;
+use weft_mysql::apply::pending_conflicts::log::{ConflictEntry, ConflictSelection, RecordedSide};
 
 /// How long a list waits for the current rows. A replay checks them again in any case.
 const ROWS_WITHIN: Duration = Duration::from_secs(2);
@@ -40,7 +40,7 @@ pub enum ConflictRequest {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub enum ConflictAnswer {
+pub enum ConflictReply {
     Listed(ConflictList),
     Replayed,
 }
@@ -49,8 +49,8 @@ impl Conflicts for ConflictLogs {
     fn list(&self, wanted: ConflictQuery) -> BoxFuture<'_, Result<ConflictList, CommandError>> {
         async move {
             match self.0.ask(wanted.instance.clone(), ConflictRequest::List(wanted)).await? {
-                ConflictAnswer::Listed(list) => Ok(list),
-                ConflictAnswer::Replayed => Err(other_release()),
+                ConflictReply::Listed(list) => Ok(list),
+                ConflictReply::Replayed => Err(other_release()),
             }
         }
         .boxed()
@@ -63,7 +63,7 @@ impl Conflicts for ConflictLogs {
 
 impl forward::InstanceRequest for ConflictRequest {
     const KIND: RequestKind = RequestKind::Conflicts;
-    type Answer = ConflictAnswer;
+    type Answer = ConflictReply;
 
     fn is_for(&self, runtime: &Runtime, instance: &str) -> bool {
         match self {
@@ -74,13 +74,13 @@ impl forward::InstanceRequest for ConflictRequest {
         }
     }
 
-    async fn answer(self, runtime: &Runtime, instance: &str) -> Result<ConflictAnswer, CommandError> {
+    async fn answer(self, runtime: &Runtime, instance: &str) -> Result<ConflictReply, CommandError> {
         match self {
             ConflictRequest::List(wanted) => {
-                list(runtime, instance, &wanted).await.map(ConflictAnswer::Listed)
+                list(runtime, instance, &wanted).await.map(ConflictReply::Listed)
             }
             ConflictRequest::Replay(id) => {
-                write_other(runtime, instance, id).await.map(|()| ConflictAnswer::Replayed)
+                replay_conflict(runtime, instance, id).await.map(|()| ConflictReply::Replayed)
             }
         }
     }
@@ -88,36 +88,36 @@ impl forward::InstanceRequest for ConflictRequest {
 
 /// Counts the last day's conflicts at an instance that this node serves. It counts again after new conflicts,
 /// and periodically as old ones expire.
-pub async fn keep_counting(runtime: &Runtime, post: &Post) {
+pub async fn keep_counting(runtime: &Runtime, worker: &InstanceWorker) {
     const LOOK_EVERY: Duration = Duration::from_secs(1);
     const AGAIN_AFTER: Duration = Duration::from_secs(600);
     /// The count reads the whole conflict log, so the task then pauses for this multiple of its duration.
     const REST_TIMES: u32 = 100;
     const REST_MAX: Duration = Duration::from_secs(60);
-    let docket = ServerDocket::new(runtime.servers[&post.instance].clone(), &post.instance);
+    let conflict_log = ServerConflicts::new(runtime.servers[&worker.instance].clone(), &worker.instance);
     let mut counted: Option<(u64, Instant)> = None;
     loop {
         sleep(LOOK_EVERY).await;
-        if !post.is_served() || post.directions.is_empty() {
+        if !worker.is_served() || worker.directions.is_empty() {
             counted = None;
             continue;
         }
-        let met = post.directions.iter().map(|direction| direction.board.get().conflicts).sum();
+        let met = worker.directions.iter().map(|direction| direction.status_cell.get().conflicts).sum();
         if counted.is_some_and(|(before, at)| before == met && at.elapsed() < AGAIN_AFTER) {
             continue;
         }
         let began = Instant::now();
-        if let Ok(counts) = docket.count_of_last_day().await {
-            runtime.conflicts_24h[&post.instance].update(|known| *known = Some(counts));
+        if let Ok(counts) = conflict_log.count_of_last_day().await {
+            runtime.conflicts_24h[&worker.instance].update(|known| *known = Some(counts));
             counted = Some((met, began));
         }
         sleep((began.elapsed() * REST_TIMES).min(REST_MAX)).await;
     }
 }
 
-fn docket(runtime: &Runtime, instance: &str) -> Result<ServerDocket, CommandError> {
+fn conflict_log(runtime: &Runtime, instance: &str) -> Result<ServerConflicts, CommandError> {
     let servers = runtime.servers.get(instance).ok_or_else(|| not_open(runtime, instance))?;
-    Ok(ServerDocket::new(servers.clone(), instance))
+    Ok(ServerConflicts::new(servers.clone(), instance))
 }
 
 async fn list(
@@ -132,9 +132,9 @@ async fn list(
         before: wanted.before,
         limit: wanted.limit.unwrap_or(1),
     };
-    let docket = docket(runtime, instance)?;
-    let found = docket.log(&asked).await.map_err(|error| refused(error.to_string()))?;
-    let ledger = runtime.served(instance).and_then(|post| Some(&post.captured.as_ref()?.args.ledger));
+    let conflict_log = conflict_log(runtime, instance)?;
+    let found = conflict_log.log(&asked).await.map_err(|error| refused(error.to_string()))?;
+    let ledger = runtime.served(instance).and_then(|worker| Some(&worker.captured.as_ref()?.args.ledger));
     let deadline = Instant::now() + ROWS_WITHIN;
     let mut conflicts = Vec::with_capacity(found.len());
     let mut keys: BTreeMap<TableName, Vec<String>> = BTreeMap::new();
@@ -146,7 +146,7 @@ async fn list(
             if !keys.contains_key(table) {
                 keys.insert(
                     table.clone(),
-                    in_time(deadline, docket.primary_key(table)).await.unwrap_or_default(),
+                    in_time(deadline, conflict_log.primary_key(table)).await.unwrap_or_default(),
                 );
             }
             one.key.clone_from(&keys[table]);
@@ -157,7 +157,7 @@ async fn list(
             // This is the test that a replay uses. It compares versions, or the rows if no version is known.
             let newest = ledger.and_then(|ledger| ledger.newest(&winner.case.key));
             if newest.is_none_or(|newest| newest > winner.version) {
-                let current = in_time(deadline, docket.current_row(&winner)).await.flatten();
+                let current = in_time(deadline, conflict_log.current_row(&winner)).await.flatten();
                 let is_current = |side: &RecordedSide| current.as_ref()?.equals(side);
                 conflict.changed_since = newest.is_some() || is_current(&winner.side) == Some(false);
                 let loser = rows.iter().find(|side| side.row != winner.side.row);
@@ -233,25 +233,26 @@ async fn require_recorded(runtime: &Runtime, instance: &str, id: u64) -> Result<
         before: Some(id.saturating_add(1)),
         limit: 1,
     };
-    let docket = docket(runtime, instance)?;
-    let found = docket.log(&wanted).await.map_err(|error| refused(error.to_string()))?;
+    let conflict_log = conflict_log(runtime, instance)?;
+    let found = conflict_log.log(&wanted).await.map_err(|error| refused(error.to_string()))?;
     if found.iter().any(|entry| entry.id == id) {
         return Ok(());
     }
     Err(CommandError::NotFound(no_such_conflict(instance, id)))
 }
 
-async fn write_other(runtime: &Runtime, instance: &str, id: u64) -> Result<(), CommandError> {
+async fn replay_conflict(runtime: &Runtime, instance: &str, id: u64) -> Result<(), CommandError> {
     require_recorded(runtime, instance, id).await?;
-    let post = runtime.posts.iter().find(|post| post.instance == instance);
-    let Some(captured) = post.and_then(|post| post.captured.as_ref()) else {
+    let worker = runtime.workers.iter().find(|worker| worker.instance == instance);
+    let Some(captured) = worker.and_then(|worker| worker.captured.as_ref()) else {
         return Err(refused(format!(
             "conflict {id} cannot be replayed. No channel reads from {instance}, so Weft does not know \
              which row is newer. Change the row at {instance} by hand"
         )));
     };
-    let docket = docket(runtime, instance)?.with_history(TargetHistory::of(captured.args.buffer.clone()));
-    let done = replay(&docket, &captured.args.ledger, id).await;
+    let conflict_log =
+        conflict_log(runtime, instance)?.with_history(TargetHistory::of(captured.args.buffer.clone()));
+    let done = replay(&conflict_log, &captured.args.ledger, id).await;
     done.map_err(|error| refused(format!("conflict {id} at {instance} cannot be replayed: {error}")))?;
     tracing::info!(instance, conflict = id, "an operator restored the row that lost a conflict");
     Ok(())

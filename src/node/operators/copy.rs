@@ -3,12 +3,12 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | `answer` | Handles a copy's requests at the node that serves an instance. |
+//! | `requests` | Handles a copy's requests at the node that serves an instance. |
 //! | `chunks` | Fetches the source's rows from the node that captures it. |
 //! | `snapshots` | Does the same for tables without a key. |
 
-mod answer;
 mod chunks;
+mod requests;
 mod snapshots;
 
 use std::collections::BTreeSet;
@@ -20,13 +20,13 @@ use futures::future::{BoxFuture, join_all};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 use weft_actors::copier::Copier;
-use weft_actors::copier::book::CopyBook;
+use weft_actors::copier::job_list::CopyJobList;
 use weft_actors::copier::report::{CopyApproval, CopyChoice, CopyOrder, DirectionCopy, PlannedTable};
 use weft_actors::copier::sites::{CopyRequest, CopySites, DirectionRequest};
 use weft_actors::job::Job;
 use weft_actors::node::fill::CopyError;
 use weft_actors::ports::Clock;
-use weft_core::instance::DirectionName;
+use weft_core::common::instance::DirectionName;
 
 use super::repair::ServingNodes;
 use crate::admin::CommandError;
@@ -64,23 +64,26 @@ impl NodeCopies {
 
     /// Runs the copiers for as long as the configuration is in use.
     pub fn attend<'a>(&'a self, runtime: &'a Runtime) -> BoxFuture<'a, ()> {
-        let copiers = join_all(runtime.books.iter().map(|book| self.attend_to(runtime, book)));
+        let copiers = join_all(runtime.job_lists.iter().map(|job_list| self.attend_to(runtime, job_list)));
         futures::future::join(copiers, self.readers.keep_closing()).map(drop).boxed()
     }
 
-    async fn attend_to(&self, runtime: &Runtime, book: &CopyBook) {
-        let (name, deployment) = (book.direction.name(), &runtime.neighbours.deployment);
+    async fn attend_to(&self, runtime: &Runtime, job_list: &CopyJobList) {
+        let (name, deployment) = (job_list.direction.name(), &runtime.neighbours.deployment);
         let route = CopyRoute::find(deployment, &name.channel, &name.to).expect("the runtime is made of it");
-        let post =
-            runtime.posts.iter().find(|post| post.instance == name.to).expect("a direction has its post");
-        let target = ServedInstance { post, servers: &runtime.servers[&name.to] };
-        let chunks = DirectionChunks { readers: &self.readers, route, book, of_snapshot: false };
+        let worker = runtime
+            .workers
+            .iter()
+            .find(|worker| worker.instance == name.to)
+            .expect("a direction has its post");
+        let target = ServedInstance { worker, servers: &runtime.servers[&name.to] };
+        let chunks = DirectionChunks { readers: &self.readers, route, job_list, of_snapshot: false };
         let snapshots = DirectionChunks { of_snapshot: true, ..chunks };
         let planner = CopyPlanner { route, sites: self.sites() };
         let comparisons = RouteComparisons { route, sites: &*self.nodes };
         let copier = Copier {
             route: &route,
-            book,
+            job_list,
             sites: self.sites(),
             plans: &planner,
             comparisons: &comparisons,
@@ -88,7 +91,7 @@ impl NodeCopies {
             snapshots: &snapshots,
             target: &target,
         };
-        post.while_serving(move || Job::new(async move { match copier.run().await {} })).await;
+        worker.while_serving(move || Job::new(async move { match copier.run().await {} })).await;
     }
 
     fn sites(&self) -> &dyn CopySites {

@@ -11,22 +11,22 @@ use futures::future::{BoxFuture, join_all};
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
-use weft_actors::board::Board;
 use weft_actors::ports::Clock;
+use weft_actors::shared_cell::SharedCell;
 use weft_actors::site::Group;
-use weft_core::site::Member;
-use weft_core::site::audit::{AuditEffect, Record};
+use weft_core::cluster::site::Member;
+use weft_core::cluster::site::audit::{AuditEffect, Record};
 
 use crate::admin::CommandError;
 use crate::admin::insights::{ChannelTables, Insights, InstanceTables, LogLines, NodeMachine};
 use crate::history::observer::ChannelPoint;
 use crate::history::report::{DAY_MS, HistoryEvent, HistoryEventKind, HistoryReport};
 use crate::history::store;
-use crate::node::neighbours::heard::Heard;
+use crate::node::neighbours::reports::PeerReports;
 use crate::node::peers::forward::{InstanceRouter, refused};
 use crate::node::rpc::{NodeRequest, RequestKind, RpcError};
 use crate::node::wall_clock::WallClock;
-use crate::words::counted;
+use crate::phrases::counted;
 pub use tables::TablesRequest;
 
 /// If there are more events, only the newest are returned.
@@ -38,9 +38,9 @@ const ANSWER_MAX: Duration = Duration::from_secs(3);
 pub struct NodeInsights {
     pub router: InstanceRouter,
     /// The points of the history that have not been written to its files yet.
-    pub open_points: Board<Vec<ChannelPoint>>,
+    pub open_points: SharedCell<Vec<ChannelPoint>>,
     group: Group,
-    heard: Heard,
+    heard: PeerReports,
     /// The node's data directory.
     data: PathBuf,
     started_ms: u64,
@@ -61,9 +61,9 @@ impl NodeRequest for MachineRequest {
 
 impl NodeInsights {
     /// Call this at startup, because it records the current time as the node's start time.
-    pub fn new(router: InstanceRouter, group: Group, heard: Heard, data: PathBuf) -> NodeInsights {
+    pub fn new(router: InstanceRouter, group: Group, heard: PeerReports, data: PathBuf) -> NodeInsights {
         let started_ms = WallClock.now().0 / 1_000;
-        NodeInsights { router, open_points: Board::default(), group, heard, data, started_ms }
+        NodeInsights { router, open_points: SharedCell::default(), group, heard, data, started_ms }
     }
 
     /// Where the history's files are.

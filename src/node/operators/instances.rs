@@ -12,22 +12,22 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use weft_actors::binlog::args::ReplicatorArgs;
+use weft_actors::binlog::buffer_search::committed_by;
 use weft_actors::binlog::gap;
-use weft_actors::binlog::when::committed_by;
 use weft_actors::ports::BufferError;
-use weft_actors::ports::holding::TableLook;
-use weft_core::binlog::primary::LastCaptured;
-use weft_core::binlog::resume::{CapturedServer, captured_flavour};
-use weft_core::binlog::successor::CapturedHistory;
-use weft_core::catalog::TableVersion;
-use weft_core::instance::DirectionName;
-use weft_core::moment::{Moment, NotAMoment};
-use weft_core::schema_history::at::{altered_since, tables_at};
-use weft_core::scn::Scn;
-use weft_core::sink::rekey::RenameProgress;
-use weft_core::stop::Reason;
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
+use weft_actors::ports::holding::TableAtServer;
+use weft_core::apply::applier::rekey::RenameProgress;
+use weft_core::capture::binlog::primary::LastCaptured;
+use weft_core::capture::binlog::resume::{CapturedServer, captured_flavour};
+use weft_core::capture::binlog::successor::CapturedHistory;
+use weft_core::capture::schema_history::table_at::{altered_since, tables_at};
+use weft_core::common::catalog::TableVersion;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::moment::{Moment, NotAMoment};
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::Reason;
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
 
 use crate::admin::CommandError;
 use crate::admin::instances::{InstancePlace, Instances, SchemaQuery, SchemaView};
@@ -67,11 +67,11 @@ pub enum InstanceQuery {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub enum InstanceAnswer {
+pub enum InstanceReply {
     Stay(Vec<String>),
     Scn(String),
     Schema(SchemaView),
-    Look(TableLook),
+    Look(TableAtServer),
     AlteredBy(Vec<u32>),
     Watched(Vec<WatchedTable>),
     Done,
@@ -92,7 +92,7 @@ impl Instances for InstanceQueries {
     fn successor(&self, instance: String, to: String) -> BoxFuture<'_, Result<Vec<String>, CommandError>> {
         async move {
             match self.0.ask(instance, InstanceQuery::Successor(to)).await? {
-                InstanceAnswer::Stay(stay) => Ok(stay),
+                InstanceReply::Stay(stay) => Ok(stay),
                 _ => Err(other_release()),
             }
         }
@@ -102,7 +102,7 @@ impl Instances for InstanceQueries {
     fn schema(&self, wanted: SchemaQuery) -> BoxFuture<'_, Result<SchemaView, CommandError>> {
         async move {
             match self.0.ask(wanted.instance.clone(), InstanceQuery::Schema(wanted)).await? {
-                InstanceAnswer::Schema(schema) => Ok(schema),
+                InstanceReply::Schema(schema) => Ok(schema),
                 _ => Err(other_release()),
             }
         }
@@ -120,7 +120,7 @@ impl Instances for InstanceQueries {
             let mut all = Vec::new();
             for instance in BTreeSet::from_iter(watched.map(|channel| channel.directions[0].to.clone())) {
                 match self.0.ask(instance, InstanceQuery::Watched).await? {
-                    InstanceAnswer::Watched(tables) => all.extend(tables),
+                    InstanceReply::Watched(tables) => all.extend(tables),
                     _ => return Err(other_release()),
                 }
             }
@@ -141,7 +141,7 @@ impl InstanceQueries {
             return Ok(scn.transaction());
         }
         match self.0.ask(instance.to_owned(), InstanceQuery::CommittedBy(until.to_owned())).await? {
-            InstanceAnswer::Scn(last) => last
+            InstanceReply::Scn(last) => last
                 .parse()
                 .map(|last: Scn| Scn { log_pos: last.log_pos + 1, ..last })
                 .map_err(|_| other_release()),
@@ -161,7 +161,7 @@ impl InstanceQueries {
         since: String,
     ) -> Result<String, CommandError> {
         match self.0.ask(instance.to_owned(), InstanceQuery::Since(channel.to_owned(), since)).await? {
-            InstanceAnswer::Scn(scn) => Ok(scn),
+            InstanceReply::Scn(scn) => Ok(scn),
             _ => Err(other_release()),
         }
     }
@@ -169,47 +169,50 @@ impl InstanceQueries {
 
 impl forward::InstanceRequest for InstanceQuery {
     const KIND: RequestKind = RequestKind::Instances;
-    type Answer = InstanceAnswer;
+    type Answer = InstanceReply;
 
     fn is_for(&self, runtime: &Runtime, instance: &str) -> bool {
         runtime.serves(instance)
     }
 
-    async fn answer(self, runtime: &Runtime, instance: &str) -> Result<InstanceAnswer, CommandError> {
+    async fn answer(self, runtime: &Runtime, instance: &str) -> Result<InstanceReply, CommandError> {
         match self {
-            InstanceQuery::Successor(to) => successor(runtime, instance, &to).await.map(InstanceAnswer::Stay),
-            InstanceQuery::Schema(wanted) => schema(runtime, wanted).await.map(InstanceAnswer::Schema),
+            InstanceQuery::Successor(to) => successor(runtime, instance, &to).await.map(InstanceReply::Stay),
+            InstanceQuery::Schema(wanted) => schema(runtime, wanted).await.map(InstanceReply::Schema),
             InstanceQuery::Since(channel, since) => {
-                begin_again(runtime, instance, &channel, &since).await.map(InstanceAnswer::Scn)
+                begin_again(runtime, instance, &channel, &since).await.map(InstanceReply::Scn)
             }
             InstanceQuery::CommittedBy(moment) => {
                 let args = capture_of(runtime, instance)
                     .ok_or_else(|| refused(format!("no channel reads from {instance}")))?;
                 let moment = moment.parse().map_err(|error: NotAMoment| refused(error.to_string()))?;
-                Ok(InstanceAnswer::Scn(scn_of(args.clone(), moment).await?.to_string()))
+                Ok(InstanceReply::Scn(scn_of(args.clone(), moment).await?.to_string()))
             }
             InstanceQuery::Look(table, time) => {
                 let endpoint = runtime.servers[instance].primary().endpoint;
-                weft_mysql::look::at(&endpoint, &table, time).await.map(InstanceAnswer::Look).map_err(refused)
+                weft_mysql::table_snapshot::at(&endpoint, &table, time)
+                    .await
+                    .map(InstanceReply::Look)
+                    .map_err(refused)
             }
             InstanceQuery::AlteredBy(table, since) => {
                 let since = since.parse().map_err(|_| other_release())?;
                 let history = statements::since(runtime, instance, table, since).await?;
-                Ok(InstanceAnswer::AlteredBy(history.ids().map(|id| id.origin.0).collect()))
+                Ok(InstanceReply::AlteredBy(history.ids().map(|id| id.origin.0).collect()))
             }
             InstanceQuery::RenameProgress(asking, table, scns) => {
                 statements::rename_progress(runtime, &asking, table, scns)
                     .await
-                    .map(InstanceAnswer::RenameProgress)
+                    .map(InstanceReply::RenameProgress)
             }
             InstanceQuery::HasSeen(table, scn) => {
-                statements::has_seen(runtime, instance, &table, scn).map(InstanceAnswer::HasSeen)
+                statements::has_seen(runtime, instance, &table, scn).map(InstanceReply::HasSeen)
             }
-            InstanceQuery::Skip => skip(runtime, instance).map(|()| InstanceAnswer::Done),
+            InstanceQuery::Skip => skip(runtime, instance).map(|()| InstanceReply::Done),
             InstanceQuery::Watched => {
                 let channels = runtime.neighbours.deployment.channels.values();
                 let here = channels.filter(|channel| channel.directions[0].to == instance);
-                Ok(InstanceAnswer::Watched(
+                Ok(InstanceReply::Watched(
                     here.flat_map(|channel| runtime.watched[&channel.name].get().tables).collect(),
                 ))
             }
@@ -221,7 +224,7 @@ impl forward::InstanceRequest for InstanceQuery {
 /// resynchronization must handle the gap.
 fn skip(runtime: &Runtime, instance: &str) -> Result<(), CommandError> {
     let lost = capture_of(runtime, instance)
-        .and_then(|args| Some((args, args.board.get().standstill.filter(Reason::is_gap)?)));
+        .and_then(|args| Some((args, args.status_cell.get().stop_reason.filter(Reason::is_gap)?)));
     let (args, why) = lost.ok_or_else(|| {
         refused(format!(
             "capture of {instance} is not stopped at lost changes, so there is nothing to skip. Check its \
@@ -236,8 +239,8 @@ fn skip(runtime: &Runtime, instance: &str) -> Result<(), CommandError> {
 }
 
 fn capture_of<'a>(runtime: &'a Runtime, instance: &str) -> Option<&'a Arc<ReplicatorArgs>> {
-    let post = runtime.posts.iter().find(|post| post.instance == instance)?;
-    Some(&post.captured.as_ref()?.args)
+    let worker = runtime.workers.iter().find(|worker| worker.instance == instance)?;
+    Some(&worker.captured.as_ref()?.args)
 }
 
 /// Checks the server that an operator names as the new primary, and the instance's current servers. Returns
@@ -245,7 +248,7 @@ fn capture_of<'a>(runtime: &'a Runtime, instance: &str) -> Option<&'a Arc<Replic
 async fn successor(runtime: &Runtime, instance: &str, to: &str) -> Result<Vec<String>, CommandError> {
     let deployment = &runtime.neighbours.deployment;
     let servers = runtime.servers.get(instance).ok_or_else(|| not_open(runtime, instance))?;
-    let text = edit::name_server(deployment.text(), instance, to, &[])?;
+    let text = edit::set_first_server(deployment.text(), instance, to, &[])?;
     let named = Deployment::parse(&deployment.file, &text).map_err(|problem| refused(problem.to_string()))?;
     let found = named.instances[instance].servers().map_err(|error| refused(error.to_string()))?;
     let endpoint = found

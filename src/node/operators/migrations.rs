@@ -15,30 +15,30 @@ use std::collections::HashMap;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use weft_actors::board::Board;
-use weft_core::hold::approval::Approval;
-use weft_core::scn::Scn;
+use weft_actors::shared_cell::SharedCell;
+use weft_core::apply::hold::approval::Approval;
+use weft_core::common::scn::Scn;
 
 use crate::admin::CommandError;
 use crate::admin::migrations::{Migration, MigrationProgress, Migrations, NewApproval, Renewal};
 use crate::node::peers::forward::{InstanceRouter, other_release};
-pub use requests::{MigrationAnswer, MigrationRequest};
+pub use requests::{MigrationReply, MigrationRequest};
 
 pub struct NodeMigrations {
     pub router: InstanceRouter,
     /// By the id of a migration and a relaying instance: an SCN of that instance up to which it has logged the whole
     /// migration. Without this, the sites after a busy relay would chase the end of its binlog. Losing it is harmless.
-    relayed: Board<HashMap<(String, String), Scn>>,
+    relayed: SharedCell<HashMap<(String, String), Scn>>,
 }
 
 impl NodeMigrations {
     pub fn new(router: InstanceRouter) -> NodeMigrations {
-        NodeMigrations { router, relayed: Board::default() }
+        NodeMigrations { router, relayed: SharedCell::default() }
     }
 
     async fn approval(&self, instance: &str, request: MigrationRequest) -> Result<Approval, CommandError> {
         match self.router.ask(instance.to_owned(), request).await? {
-            MigrationAnswer::Approval(approval) => Ok(approval),
+            MigrationReply::Approval(approval) => Ok(approval),
             _ => Err(other_release()),
         }
     }

@@ -9,12 +9,12 @@
 //! | `instances` | Queries about instances. |
 //! | `migrations` | Approvals of migrations, and the details of held tables. |
 //! | `new_tables` | Starts copies of tables that a direction finds missing. |
-//! | `orders` | Channel commands, such as pause, resume and skip. |
+//! | `channel_commands` | Channel commands, such as pause, resume and skip. |
 //! | `positions` | Reports positions and watermarks to a barrier on any node. |
 //! | `copy` | Runs copies, and handles the requests of other nodes' copies. |
-//! | `repair`, `restate` | Runs repairs, and handles the requests of other nodes' repairs. |
+//! | `repair`, `repair_requests` | Runs repairs, and handles the requests of other nodes' repairs. |
 //! | `rewind` | Finds the SCN at which a direction restarts or pauses. |
-//! | `seats` | Drains and undrains nodes. |
+//! | `drain` | Drains and undrains nodes. |
 //! | `skip` | Finds the SCN up to which statements are skipped. |
 //! | `switchover` | Moves all writes to another instance, and maintains the fence of the old one. |
 //! | `verify` | Runs the comparisons that operators request. |
@@ -22,19 +22,19 @@
 //! | `watch` | Runs automatic comparisons. |
 
 pub mod audit;
+pub mod channel_commands;
 pub mod conflicts;
 pub mod copy;
+pub mod drain;
 pub mod insights;
 pub mod instances;
 pub mod migrations;
 mod new_tables;
-pub mod orders;
 mod positions;
 pub mod repair;
-mod restate;
+mod repair_requests;
 pub mod rewind;
 mod run_notes;
-pub mod seats;
 pub mod skip;
 pub mod switchover;
 pub mod verify;

@@ -2,9 +2,9 @@
 
 use weft_actors::node::fill::CopyError;
 use weft_actors::ports::holding::SourceTables;
-use weft_core::instance::DirectionName;
-use weft_core::scn::Scn;
-use weft_core::tables::TableName;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableName;
 
 use super::repair::ServingNodes;
 use crate::copy::plan::CopyPlanner;

@@ -6,13 +6,13 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_actors::binlog::args::ReplicatorArgs;
+use weft_actors::direction_report::status::{DirectionStatus, Phase};
 use weft_actors::node::direction::RunningDirection;
-use weft_actors::node::post::Post;
-use weft_actors::report::status::{DirectionStatus, Phase};
-use weft_core::buffer::frame;
-use weft_core::feed::position::FeedPosition;
-use weft_core::gtid::{Gtid, GtidPosition};
-use weft_core::scn::{LogPosition, Scn};
+use weft_actors::node::instance_worker::InstanceWorker;
+use weft_core::capture::buffer::frame;
+use weft_core::common::gtid::{Gtid, GtidPosition};
+use weft_core::common::scn::{LogPosition, Scn};
+use weft_core::outputs::feed::position::FeedPosition;
 use weft_mysql::binlog_end::BinlogEnd;
 
 use crate::admin::CommandError;
@@ -43,19 +43,23 @@ impl InstanceRequest for BarrierRequest {
     }
 
     async fn answer(self, runtime: &Runtime, instance: &str) -> Result<BarrierReply, CommandError> {
-        let post = runtime.served(instance).ok_or_else(|| refused(unserved(instance)))?;
+        let worker = runtime.served(instance).ok_or_else(|| refused(unserved(instance)))?;
         // A runtime that is being replaced must not be kept open.
         tokio::select! {
-            reply = reply(self, runtime, post).boxed() => reply.map_err(refused),
+            reply = reply(self, runtime, worker).boxed() => reply.map_err(refused),
             () = runtime.closed.cancelled() => Err(refused(unserved(instance))),
         }
     }
 }
 
-async fn reply(request: BarrierRequest, runtime: &Runtime, post: &Post) -> Result<BarrierReply, String> {
-    let instance = &post.instance;
+async fn reply(
+    request: BarrierRequest,
+    runtime: &Runtime,
+    worker: &InstanceWorker,
+) -> Result<BarrierReply, String> {
+    let instance = &worker.instance;
     let capture = || {
-        let capture = post.captured.as_ref().map(|captured| &*captured.args);
+        let capture = worker.captured.as_ref().map(|captured| &*captured.args);
         capture.ok_or_else(|| format!("no channel or feed reads from {instance}"))
     };
     match request {
@@ -66,7 +70,7 @@ async fn reply(request: BarrierRequest, runtime: &Runtime, post: &Post) -> Resul
             Ok(BarrierReply::Described(FeedPosition::new(capture.id, scn, gtid)))
         }
         BarrierRequest::Watermark { channel, from, wanted, within } => {
-            let direction = post.directions.iter().find(|one| one.channel == channel && one.from == from);
+            let direction = worker.directions.iter().find(|one| one.channel == channel && one.from == from);
             let direction = direction.ok_or_else(|| {
                 format!("the site of {instance} runs a configuration without this direction. Run weft apply")
             })?;
@@ -112,12 +116,13 @@ fn gtid_at(capture: &ReplicatorArgs, scn: Scn) -> Option<Gtid> {
 
 async fn watermark(direction: &RunningDirection, wanted: Scn, within: Duration) -> BarrierReply {
     let applied = |status: &DirectionStatus| {
-        let is_copying = direction.copy.is_unplanned.get() || direction.copy.standing.get().is_some();
+        let is_copying = direction.copy.is_unplanned.get() || direction.copy.current_status.get().is_some();
         complete_to(status).filter(|watermark| !is_copying && *watermark >= wanted)
     };
     // The status is read again below, whether or not the time has run out.
-    let _ = tokio::time::timeout(within, direction.board.wait_for(|status| applied(status).is_some())).await;
-    let status = direction.board.get();
+    let _ = tokio::time::timeout(within, direction.status_cell.wait_for(|status| applied(status).is_some()))
+        .await;
+    let status = direction.status_cell.get();
     match applied(&status) {
         Some(watermark) => BarrierReply::Reached(watermark),
         None => BarrierReply::Behind(obstacle(&status, wanted)),

@@ -9,19 +9,19 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
-use weft_actors::board::Board;
 use weft_actors::ports::Clock;
+use weft_actors::shared_cell::SharedCell;
 use weft_actors::task;
 
 use crate::admin::CommandError;
 use crate::admin::repairs::{Repairs, no_such_repair};
 use crate::config::Deployment;
 use crate::node::peers::forward::InstanceRouter;
-use crate::node::peers::readers::Readers;
+use crate::node::peers::remote_queries::Readers;
 use crate::node::wall_clock::WallClock;
 use crate::repair::Repair;
 use crate::repair::report::{RepairOrder, RepairRun, RepairState, RepairTable};
-use crate::repair::sites::{RepairAnswer, RepairError, RepairRequest, RepairSites};
+use crate::repair::sites::{RepairError, RepairReply, RepairRequest, RepairSites};
 use crate::verify::session::SideServer;
 
 /// How many runs are kept for operators to inspect.
@@ -40,14 +40,14 @@ pub type RepairListener = Arc<dyn Fn(&RepairRun) + Send + Sync>;
 pub struct NodeRepairs {
     pub sites: Arc<ServingNodes>,
     /// The newest first.
-    runs: Mutex<VecDeque<KeptRepair>>,
+    runs: Mutex<VecDeque<TrackedRepair>>,
     listener: RepairListener,
 }
 
-struct KeptRepair {
+struct TrackedRepair {
     /// The run without its tables, which are in `found`.
-    run: Board<RepairRun>,
-    found: Board<Vec<RepairTable>>,
+    run: SharedCell<RepairRun>,
+    found: SharedCell<Vec<RepairTable>>,
     task: AbortHandle,
 }
 
@@ -77,7 +77,7 @@ impl RepairSites for ServingNodes {
         &'a self,
         instance: &'a str,
         request: RepairRequest,
-    ) -> BoxFuture<'a, Result<RepairAnswer, RepairError>> {
+    ) -> BoxFuture<'a, Result<RepairReply, RepairError>> {
         async move {
             let (began, mut asked) = (Instant::now(), 0);
             loop {
@@ -97,7 +97,7 @@ impl RepairSites for ServingNodes {
         &'a self,
         instance: &'a str,
         request: RepairRequest,
-    ) -> BoxFuture<'a, Result<RepairAnswer, RepairError>> {
+    ) -> BoxFuture<'a, Result<RepairReply, RepairError>> {
         let answer = self.router.ask(instance.to_owned(), request);
         answer.map(|answer| answer.map_err(|error| RepairError::Refused(error.to_string()))).boxed()
     }
@@ -108,7 +108,7 @@ impl NodeRepairs {
         NodeRepairs { sites: Arc::new(ServingNodes::new(router)), runs: Mutex::default(), listener }
     }
 
-    fn lock(&self) -> MutexGuard<'_, VecDeque<KeptRepair>> {
+    fn lock(&self) -> MutexGuard<'_, VecDeque<TrackedRepair>> {
         self.runs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -140,7 +140,7 @@ impl Repairs for NodeRepairs {
             rows_per_second: 0,
             seconds_left: None,
         };
-        let (run, found) = (Board::new(run), Board::default());
+        let (run, found) = (SharedCell::new(run), SharedCell::default());
         let task = task::spawn(work(
             deployment,
             self.sites.clone(),
@@ -150,28 +150,29 @@ impl Repairs for NodeRepairs {
             self.listener.clone(),
         ))
         .abort_handle();
-        runs.push_front(KeptRepair { run, found, task });
+        runs.push_front(TrackedRepair { run, found, task });
         runs.truncate(RUNS_MAX);
         Ok(id)
     }
 
     fn runs(&self) -> Vec<RepairRun> {
         // The tables are read last, so that they are complete if the run has ended.
-        let shown = |kept: &KeptRepair| {
-            let run = kept.run.get();
-            RepairRun { tables: kept.found.get(), ..run }.timed(now_ms())
+        let shown = |tracked: &TrackedRepair| {
+            let run = tracked.run.get();
+            RepairRun { tables: tracked.found.get(), ..run }.timed(now_ms())
         };
         self.lock().iter().map(shown).collect()
     }
 
     fn stop(&self, id: u64) -> Result<(), CommandError> {
         let runs = self.lock();
-        let kept = runs.iter().find(|kept| kept.run.get().id == id).ok_or_else(|| no_such_repair(id))?;
-        if kept.run.get().state != RepairState::Running {
+        let tracked =
+            runs.iter().find(|tracked| tracked.run.get().id == id).ok_or_else(|| no_such_repair(id))?;
+        if tracked.run.get().state != RepairState::Running {
             return Err(CommandError::Conflict(format!("repair {id} has already ended")));
         }
-        kept.task.abort();
-        kept.run.update(|run| (run.state, run.ended_ms) = (RepairState::Stopped, Some(now_ms())));
+        tracked.task.abort();
+        tracked.run.update(|run| (run.state, run.ended_ms) = (RepairState::Stopped, Some(now_ms())));
         Ok(())
     }
 }
@@ -194,8 +195,8 @@ async fn work(
     deployment: Arc<Deployment>,
     sites: Arc<ServingNodes>,
     who: String,
-    run: Board<RepairRun>,
-    found: Board<Vec<RepairTable>>,
+    run: SharedCell<RepairRun>,
+    found: SharedCell<Vec<RepairTable>>,
     listener: RepairListener,
 ) {
     let RepairRun { id, order, .. } = run.get();

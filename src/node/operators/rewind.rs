@@ -6,8 +6,8 @@
 //! shows an older state.
 
 use crate::admin::{ChannelCommand, CommandError};
+use crate::node::operators::channel_commands::Orders;
 use crate::node::operators::instances::InstanceQueries;
-use crate::node::operators::orders::Orders;
 use crate::node::peers::forward::refused;
 use crate::node::runtime::CurrentRuntime;
 

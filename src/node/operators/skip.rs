@@ -4,7 +4,7 @@
 use weft_actors::status::SourceStatus;
 
 use crate::admin::{ChannelCommand, CommandError};
-use crate::node::operators::orders::Orders;
+use crate::node::operators::channel_commands::Orders;
 use crate::node::peers::forward::refused;
 use crate::node::runtime::CurrentRuntime;
 

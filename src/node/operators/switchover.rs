@@ -6,23 +6,23 @@
 //! | `requests` | The requests to the node that serves an instance. |
 //! | `proof` | Finds the channels that move, and waits until the new instance has everything. |
 //! | `start` | Runs the checks before anything is changed. |
-//! | `keeper` | Maintains an instance's fence, and drives the switchover to it. |
+//! | `driver` | Maintains an instance's fence, and drives the switchover to it. |
 
-mod keeper;
+mod driver;
 mod proof;
 mod requests;
 mod start;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use weft_core::switchover::order::SwitchoverOrder;
-use weft_core::switchover::record::{Switchover, WriteAccess};
+use weft_core::cluster::switchover::order::SwitchoverOrder;
+use weft_core::cluster::switchover::record::{Switchover, WriteAccess};
 
 use crate::admin::CommandError;
 use crate::admin::switchovers::{StartSwitchover, Switchovers, WritesView};
 use crate::node::peers::forward::{InstanceRouter, refused};
 use crate::node::serving::switchover::WritesReport;
-pub use keeper::keep;
+pub use driver::keep;
 pub use requests::SwitchoverRequest;
 use requests::order;
 

@@ -9,11 +9,11 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
-use weft_actors::caught::caught;
+use weft_actors::panics::catch_panic;
 use weft_actors::ports::Clock;
 use weft_actors::task;
-use weft_core::tables::TableName;
-use weft_core::verify::settle::Patience;
+use weft_core::apply::verify::recheck::RecheckLimits;
+use weft_core::common::tables::TableName;
 
 use crate::admin::verify::{
     ChannelFindings, DifferentKey, Dismissal, Run, RunPair, RunState, RunTable, TableFinding, TableState,
@@ -21,19 +21,19 @@ use crate::admin::verify::{
 };
 use crate::admin::{AdminState, CommandError, Compared};
 use crate::config::{Channel, Deployment};
+use crate::node::node_metrics::show_compared;
 use crate::node::operators::repair::{RepairListener, ServingNodes};
 use crate::node::operators::run_notes::{not_applying, note_repair};
 use crate::node::peers::forward::{InstanceRouter, refused};
-use crate::node::peers::readers::Readers;
+use crate::node::peers::remote_queries::Readers;
 use crate::node::rpc::Rpc;
 use crate::node::runtime::CurrentRuntime;
-use crate::node::vitals::show_compared;
 use crate::node::wall_clock::WallClock;
 use crate::repair::findings;
 use crate::repair::report::RepairRun;
 use crate::repair::sites::{ComparisonResult, RepairRequest, RepairSites};
 use crate::verify::report::{ChannelReport, RowDifference, TableReport};
-use crate::verify::{Listener, PairToCompare, Verdict, compare_for, pairs};
+use crate::verify::{ComparisonListener, PairToCompare, Verdict, compare_for, pairs};
 
 /// How many runs are kept for operators to inspect.
 const RUNS_MAX: usize = 10;
@@ -195,7 +195,7 @@ impl Verifications for Comparisons {
 
 async fn work(deployment: Arc<Deployment>, pairs: Vec<PairToCompare>, mut progress: RunProgress) {
     let began = Instant::now();
-    let report = match caught(compare_for(pairs, Patience::default(), &mut progress)).await {
+    let report = match catch_panic(compare_for(pairs, RecheckLimits::default(), &mut progress)).await {
         Ok(report) => report,
         Err(panicked) => {
             return progress.end(
@@ -295,7 +295,7 @@ impl RunProgress {
     }
 }
 
-impl Listener for RunProgress {
+impl ComparisonListener for RunProgress {
     fn tables(&mut self, pair: &PairToCompare, tables: &BTreeSet<TableName>) {
         let table = |name: &TableName| RunTable { table: name.to_string(), ..RunTable::default() };
         let pair = RunPair {
@@ -306,7 +306,7 @@ impl Listener for RunProgress {
         self.note(|run| run.pairs.push(pair));
     }
 
-    fn goes_on(&mut self, pair: &PairToCompare, found: &TableReport) {
+    fn on_progress(&mut self, pair: &PairToCompare, found: &TableReport) {
         self.table(pair, found, TableState::Running);
         // A direction may be resumed before a large table has been compared to its end.
         if std::mem::replace(&mut self.differences_seen, found.differences.len()) < found.differences.len() {

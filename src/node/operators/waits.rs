@@ -6,8 +6,8 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::time::timeout;
-use weft_core::feed::position::FeedPosition;
-use weft_core::instance::InstanceId;
+use weft_core::common::instance::InstanceId;
+use weft_core::outputs::feed::position::FeedPosition;
 
 use crate::admin::CommandError;
 use crate::admin::waits::{WaitError, WaitOrder, WaitPoint, Waits};

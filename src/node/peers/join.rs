@@ -7,10 +7,10 @@ use std::sync::Arc;
 use tokio::net::lookup_host;
 use tokio::sync::watch;
 use weft_actors::ports::Calls;
-use weft_actors::site::{Group, GroupArgs, HeardOf, Timing};
-use weft_core::gossip::roll::{self, Members, Place};
-use weft_core::site::Member;
-use weft_core::time::Micros;
+use weft_actors::site::{GossipedNodes, Group, GroupArgs, Timing};
+use weft_core::cluster::gossip::liveness::{self, Members, NodeLocation};
+use weft_core::cluster::site::Member;
+use weft_core::common::time::Micros;
 
 use crate::config::{Address, Deployment, Node};
 use crate::gossip::{Gossip, GossipConfig};
@@ -33,16 +33,16 @@ pub async fn gossip(
     let config = GossipConfig {
         cluster: deployment.cluster.clone(),
         node: node.id.clone(),
-        place: Place {
+        place: NodeLocation {
             site: node.site.clone(),
             zone: node.zone.clone(),
-            peer: node.called_at().to_string(),
+            peer: node.advertised_address().to_string(),
             admin: node.admin()?.to_string(),
         },
         generation: now.0,
         listen: resolve(&node.peer, &node.peer_key()).await?,
         listen_key: node.peer_key(),
-        seeds: others.map(|other| other.called_at().to_string()).collect(),
+        seeds: others.map(|other| other.advertised_address().to_string()).collect(),
         keys: keys.keys(),
     };
     Ok(Gossip::start(config)?)
@@ -94,12 +94,12 @@ fn comes_to_join(deployment: &Deployment, node: &Node) -> bool {
 }
 
 /// Returns a function that lists the other nodes of the site that gossip knows.
-fn heard_of(known: watch::Receiver<Arc<Members>>, node: &Node) -> HeardOf {
+fn heard_of(known: watch::Receiver<Arc<Members>>, node: &Node) -> GossipedNodes {
     let (own, site) = (node.id.clone(), node.site.clone());
     Arc::new(move || {
         let known = known.borrow().clone();
         let here = known.iter().filter(|(id, member)| **id != own && member.place.site == site);
-        let member = |(id, member): (&String, &roll::GossipMember)| Member {
+        let member = |(id, member): (&String, &liveness::GossipMember)| Member {
             name: id.clone(),
             peer: member.place.peer.clone(),
             zone: member.place.zone.clone(),
@@ -109,5 +109,5 @@ fn heard_of(known: watch::Receiver<Arc<Members>>, node: &Node) -> HeardOf {
 }
 
 fn member(node: &Node) -> Member {
-    Member { name: node.id.clone(), peer: node.called_at().to_string(), zone: node.zone.clone() }
+    Member { name: node.id.clone(), peer: node.advertised_address().to_string(), zone: node.zone.clone() }
 }

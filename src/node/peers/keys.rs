@@ -8,8 +8,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;
 use weft_actors::task;
-use weft_core::gossip::key::{GossipKey, KeyRing};
-use weft_core::site::Member;
+use weft_core::cluster::gossip::key::{GossipKey, KeyRing};
+use weft_core::cluster::site::Member;
 
 use crate::gossip::keys::{KeySource, LearnedKeys, SharedKey};
 use crate::node::rpc::{NodeRequest, RequestKind, Rpc, RpcError};
@@ -44,14 +44,14 @@ impl KeySource for TokenKey {
 
 /// A node's key, as it is sent to another node.
 #[derive(Serialize, Deserialize)]
-pub struct ToldKey {
+pub struct ExchangedKey {
     node: String,
     secret: [u8; 32],
 }
 
-impl NodeRequest for ToldKey {
+impl NodeRequest for ExchangedKey {
     const KIND: RequestKind = RequestKind::Keys;
-    type Answer = ToldKey;
+    type Answer = ExchangedKey;
 }
 
 impl GossipKeys {
@@ -91,13 +91,13 @@ impl GossipKeys {
 }
 
 /// Stores another node's key, and replies with this node's key.
-pub fn answer(keys: &LearnedKeys, own: &str, told: ToldKey) -> ToldKey {
+pub fn answer(keys: &LearnedKeys, own: &str, told: ExchangedKey) -> ExchangedKey {
     keys.learn(&told.node, told.secret);
     told_by(own, keys)
 }
 
-fn told_by(own: &str, keys: &LearnedKeys) -> ToldKey {
-    ToldKey { node: own.to_owned(), secret: keys.secret() }
+fn told_by(own: &str, keys: &LearnedKeys) -> ExchangedKey {
+    ExchangedKey { node: own.to_owned(), secret: keys.secret() }
 }
 
 /// Exchanges keys with one node. If it is unreachable, the next round tries again.

@@ -3,14 +3,14 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | `facts` | Announces this node's state through gossip. |
+//! | `announce` | Announces this node's state through gossip. |
 //! | `forward` | Routes a request about an instance to the node that can handle it. |
 //! | `join` | Joins the gossip and the site's Raft group. |
 //! | `keys` | Provides the keys that protect gossip. |
-//! | `readers` | Runs read-only queries for other nodes. |
+//! | `remote_queries` | Runs read-only queries for other nodes. |
 
-pub mod facts;
+pub mod announce;
 pub mod forward;
 pub mod join;
 pub mod keys;
-pub mod readers;
+pub mod remote_queries;

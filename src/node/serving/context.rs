@@ -6,19 +6,19 @@ use std::sync::{Arc, OnceLock, Weak};
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 use weft_actors::direction::args::{CheckStart, StartObstacle};
-use weft_actors::ports::holding::{SourceTables, TableLook};
+use weft_actors::ports::holding::{SourceTables, TableAtServer};
 use weft_actors::ports::{Clock, Peers};
-use weft_actors::referee::args::LateHomeRules;
-use weft_core::ddl::objects::definition::{ObjectLook, ObjectQuestion};
-use weft_core::ddl::origin::StatementId;
-use weft_core::gossip::roll::Members;
-use weft_core::hold::approval::Coverage;
-use weft_core::instance::DirectionName;
-use weft_core::instance::InstanceId;
-use weft_core::scn::Scn;
-use weft_core::sink::rekey::RenameProgress;
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
+use weft_actors::resolver::args::LateHomeRules;
+use weft_core::apply::applier::rekey::RenameProgress;
+use weft_core::apply::hold::approval::Coverage;
+use weft_core::capture::ddl::objects::definition::{ObjectListing, ObjectRequest};
+use weft_core::capture::ddl::origin::StatementId;
+use weft_core::cluster::gossip::liveness::Members;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
 
 use crate::config::{Deployment, Node};
 use crate::node::neighbours::Neighbours;
@@ -67,8 +67,8 @@ impl SourceTables for LateSources {
     fn objects<'a>(
         &'a self,
         instance: &'a str,
-        question: &'a ObjectQuestion,
-    ) -> BoxFuture<'a, Result<ObjectLook, String>> {
+        question: &'a ObjectRequest,
+    ) -> BoxFuture<'a, Result<ObjectListing, String>> {
         Box::pin(async move { self.asks()?.objects(instance, question).await })
     }
 
@@ -95,7 +95,7 @@ impl SourceTables for LateSources {
         instance: &'a str,
         table: &'a TableName,
         time: Micros,
-    ) -> BoxFuture<'a, Result<TableLook, String>> {
+    ) -> BoxFuture<'a, Result<TableAtServer, String>> {
         Box::pin(async move { self.asks()?.look(instance, table, time).await })
     }
 

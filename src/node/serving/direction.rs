@@ -5,21 +5,21 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::watch;
-use weft_actors::board::Board;
 use weft_actors::direction::args::{DirectionArgs, PullFrom};
 use weft_actors::direction::holding::Holding;
+use weft_actors::direction_report::metrics::DirectionMetrics;
 use weft_actors::link::addresses::Addresses;
 use weft_actors::link::puller::{self, PullerConfig};
 use weft_actors::node::direction::RunningDirection;
-use weft_actors::report::metrics::DirectionMetrics;
+use weft_actors::shared_cell::SharedCell;
 use weft_actors::trace::direction::DirectionTrace;
-use weft_core::channel::schedule::ScheduleConfig;
-use weft_core::ddl::DdlPolicy;
-use weft_core::filter::decide::ConflictRule;
-use weft_core::instance::InstanceId;
-use weft_core::sink::apply::ApplyConfig;
-use weft_core::sink::merge::{Merging, Sums};
-use weft_core::sink::queue::{MANY_TABLES, ROWS_ENOUGH};
+use weft_core::apply::applier::batch::ApplyConfig;
+use weft_core::apply::applier::merge::{Merging, Sums};
+use weft_core::apply::applier::queue::{MANY_TABLES, ROWS_ENOUGH};
+use weft_core::capture::ddl::DdlPolicy;
+use weft_core::common::instance::InstanceId;
+use weft_core::transport::channel::schedule::ScheduleConfig;
+use weft_core::transport::filter::decide::ConflictRule;
 
 use crate::config::{Channel as ChannelOptions, Deployment, Direction, Instance};
 use crate::node::neighbours::Neighbours;
@@ -65,14 +65,14 @@ pub fn plan_all(
             );
             if let Some(target) = target {
                 let from = (channel.name.clone(), direction.from.clone());
-                target.captured.has_inbound(from, planned.board.clone());
+                target.captured.has_inbound(from, planned.status_cell.clone());
             }
             Arc::new(planned)
         })
         .collect()
 }
 
-/// See [`weft_core::cascade::CascadeGraph::in_mesh`].
+/// See [`weft_core::transport::cascade::CascadeGraph::in_mesh`].
 fn mesh_of(deployment: &Deployment, direction: &Direction) -> Vec<InstanceId> {
     let are_joined = |from: &str, to: &str| {
         deployment.directions().any(|(channel, one)| channel.is_two_way() && one.from == from && one.to == to)
@@ -128,7 +128,7 @@ fn plan(
         target: server.clone(),
         source: context.sources.clone(),
         history: target.map(|target| target.captured.args.buffer.clone()),
-        side: None,
+        held_queue: None,
     };
     let peers = peers.clone();
     let puller = PullerConfig {
@@ -172,12 +172,13 @@ fn plan(
             names_versions: deployment.is_source(&direction.to),
             source: source.id,
             target: deployment.instances[&direction.to].id,
-            began_apart: channel.is_two_way() && deployment.group(channel).iter().any(|one| one.copies),
+            began_with_different_rows: channel.is_two_way()
+                && deployment.group(channel).iter().any(|one| one.copies),
             decides,
             passes_on: deployment.passes_on(channel, &direction.to)
-                || deployment.takes_readers_over(channel, direction),
+                || deployment.is_failover_target(channel, direction),
             merging: merging(channel, &deployment.instances[&direction.to]),
-            row_events: weft_core::sink::apply::row_events,
+            row_events: weft_core::apply::applier::batch::row_events,
         },
         batch_rows_max: channel.batch_rows_max as usize,
         fence_timeout: channel.fence_timeout,
@@ -193,7 +194,7 @@ fn plan(
         paused: paused.subscribe(),
         watermarks: watermarks.clone(),
         clock: clock.clone(),
-        board: Board::default(),
+        status_cell: SharedCell::default(),
         metrics: DirectionMetrics::new(&channel.name, &direction.from, &direction.to),
         trace,
     };

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::{Mutex, watch};
-use weft_actors::board::Board;
-use weft_core::home::{HomeClaim, MapChange, SharedMap, SiteMap};
+use weft_actors::shared_cell::SharedCell;
+use weft_core::cluster::home::{HomeClaim, MapChange, SharedMap, SiteMap};
 use weft_mysql::homes::HomeStore;
 use weft_mysql::servers::Servers;
 
@@ -24,11 +24,11 @@ pub struct LocalMap {
     /// Allows one load at a time, so that an older result cannot replace a newer one.
     loading: Mutex<()>,
     /// Why the map has not been stored yet.
-    pub not_stored: Board<Option<String>>,
+    pub not_stored: SharedCell<Option<String>>,
     /// Why the last attempt to close buckets failed.
-    pub not_closed: Board<Option<String>>,
+    pub not_closed: SharedCell<Option<String>>,
     /// What each move to this site is waiting for.
-    pub waits_for: Board<BTreeMap<HomeClaim, String>>,
+    pub waits_for: SharedCell<BTreeMap<HomeClaim, String>>,
 }
 
 /// The maps that the site has, by name. `servers` has each of its instances.
@@ -46,9 +46,9 @@ pub fn open_all(
             store: HomeStore::new(instance, &options.name, servers.get(instance)?),
             known: watch::Sender::new(None),
             loading: Mutex::new(()),
-            not_stored: Board::default(),
-            not_closed: Board::default(),
-            waits_for: Board::default(),
+            not_stored: SharedCell::default(),
+            not_closed: SharedCell::default(),
+            waits_for: SharedCell::default(),
         };
         Some((options.name.clone(), local))
     };

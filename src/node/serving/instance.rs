@@ -6,15 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use weft_actors::binlog::args::{Outgoing, ReplicatorArgs};
+use weft_actors::binlog::args::{OutgoingChannel, ReplicatorArgs};
 use weft_actors::binlog::follow::args::FollowerArgs;
 use weft_actors::binlog::ledger::SharedLedger;
-use weft_actors::board::Board;
-use weft_actors::node::captured::{Captured, Inbound, InboundDirection, Relays, inbound_time};
+use weft_actors::node::captured::{CapturedInstance, Inbound, InboundDirection, Relays, inbound_time};
 use weft_actors::node::progress::ProgressReporter;
 use weft_actors::ports::{EventBuffer, Source};
-use weft_core::ledger::Ledger;
-use weft_core::scn::Scn;
+use weft_actors::shared_cell::SharedCell;
+use weft_core::capture::ledger::Ledger;
+use weft_core::common::scn::Scn;
 
 use crate::config::{Deployment, Instance, ServerAccess};
 use crate::node::error::NodeError;
@@ -36,7 +36,7 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// An instance whose binlog this node captures.
 pub struct LocalInstance {
-    pub captured: Arc<Captured>,
+    pub captured: Arc<CapturedInstance>,
     /// Shared with the directions into the instance, so that they write to the server that is captured.
     pub servers: Arc<Servers>,
 }
@@ -91,10 +91,10 @@ impl LocalInstance {
         let (newest, _) = watch::channel(buffer.newest().unwrap_or(Scn::ZERO));
         let touching =
             deployment.directions().filter(|(_, d)| d.from == instance.name || d.to == instance.name);
-        let mut outgoing: Vec<Outgoing> = deployment
+        let mut outgoing: Vec<OutgoingChannel> = deployment
             .directions()
             .filter(|(_, direction)| direction.from == instance.name)
-            .map(|(channel, direction)| Outgoing {
+            .map(|(channel, direction)| OutgoingChannel {
                 channel: channel.name.clone(),
                 start: channel.start_at(&direction.from).cloned(),
             })
@@ -133,10 +133,10 @@ impl LocalInstance {
             checkpoint_interval: CHECKPOINT_INTERVAL,
             spill_bytes: SPILL_BYTES,
             newest,
-            reached: Board::default(),
-            starts: Board::default(),
+            reached: SharedCell::default(),
+            starts: SharedCell::default(),
             readers: watch::Sender::default(),
-            board: Board::default(),
+            status_cell: SharedCell::default(),
             trace,
         };
         let master = watch::Sender::new(None);
@@ -149,7 +149,7 @@ impl LocalInstance {
             node: node.id.clone(),
             window_bytes: FOLLOW_WINDOW_BYTES,
         };
-        let captured = Captured::new(following, master, inbound, relays);
+        let captured = CapturedInstance::new(following, master, inbound, relays);
         Ok(LocalInstance { captured: Arc::new(captured), servers })
     }
 }

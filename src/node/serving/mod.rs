@@ -8,7 +8,7 @@
 //! | `direction` | Builds the directions into this site. |
 //! | `homes` | This site's copy of each home map. |
 //! | `instance` | Builds the replicator of each instance. |
-//! | `referee` | Builds the conflict resolver and its rules. |
+//! | `resolver` | Builds the conflict resolver and its rules. |
 //! | `store` | Implements the storage ports on the data directory. |
 //! | `switchover` | The state of an instance's fence and switchover. |
 //! | `traces` | Sets up tracing. |
@@ -19,7 +19,7 @@ pub mod context;
 pub mod direction;
 pub mod homes;
 pub mod instance;
-pub mod referee;
+pub mod resolver;
 pub mod store;
 pub mod switchover;
 pub mod traces;

@@ -6,23 +6,23 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use weft_actors::binlog::checkpoint;
 use weft_actors::ports::{CaptureStore, Clock, Spill, SpilledChunks, StoreError, WatermarkStore};
-use weft_core::binlog::log_file::LogFiles;
-use weft_core::channel::recovery::StoredWatermark;
-use weft_core::scn::Scn;
-use weft_core::time::Micros;
+use weft_core::capture::binlog::log_file::LogFiles;
+use weft_core::common::scn::Scn;
+use weft_core::common::time::Micros;
+use weft_core::transport::channel::recovery::StoredWatermark;
 
 use crate::node::error::NodeError;
 use crate::node::wall_clock::WallClock;
 use weft_storage::buffer::MmapBuffer;
 use weft_storage::data::files::remove_if_there;
 use weft_storage::data::records::RecordError;
+use weft_storage::data::remedy::Remedy;
 use weft_storage::data::spill::SpillFile;
 use weft_storage::data::stamps::{RaisedStamp, StampError, StampLog};
-use weft_storage::data::trouble::Trouble;
 use weft_storage::data::watermarks;
 use weft_storage::data::{DataDir, chunk_file, log_files};
 
-fn store_error(path: impl Into<PathBuf>, cause: impl Trouble) -> StoreError {
+fn store_error(path: impl Into<PathBuf>, cause: impl Remedy) -> StoreError {
     StoreError { path: path.into().display().to_string(), cause: cause.line() }
 }
 

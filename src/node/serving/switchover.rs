@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use weft_actors::binlog::args::ReplicatorArgs;
-use weft_actors::board::Board;
 use weft_actors::ports::SourceError;
-use weft_core::buffer::frame;
-use weft_core::scn::Scn;
-use weft_core::switchover::bypass::bypasses;
-use weft_core::switchover::order::{SwitchoverOrder, SwitchoverRefusal};
-use weft_core::switchover::record::{InstanceWrites, Switchover, WriteAccess, WriteFence};
+use weft_actors::shared_cell::SharedCell;
+use weft_core::capture::buffer::frame;
+use weft_core::cluster::switchover::bypass::bypasses;
+use weft_core::cluster::switchover::order::{SwitchoverOrder, SwitchoverRefusal};
+use weft_core::cluster::switchover::record::{InstanceWrites, Switchover, WriteAccess, WriteFence};
+use weft_core::common::scn::Scn;
 use weft_mysql::servers::Servers;
 use weft_mysql::switchover::SwitchoverStore;
 
@@ -45,8 +45,8 @@ pub struct SwitchoverSlot {
     /// Held throughout an order, so that `last` never goes back in time.
     scan: Mutex<BypassScan>,
     /// The result of the last order, or `None` if there was none since this node began to serve the instance.
-    pub last: Board<Option<WritesReport>>,
-    pub waits_for: Board<Option<String>>,
+    pub last: SharedCell<Option<WritesReport>>,
+    pub waits_for: SharedCell<Option<String>>,
 }
 
 impl SwitchoverSlot {
@@ -55,8 +55,8 @@ impl SwitchoverSlot {
             store: SwitchoverStore::new(&capture.instance, servers),
             capture,
             scan: Mutex::default(),
-            last: Board::default(),
-            waits_for: Board::default(),
+            last: SharedCell::default(),
+            waits_for: SharedCell::default(),
         }
     }
 

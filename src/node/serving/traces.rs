@@ -9,8 +9,8 @@ use std::time::Duration;
 use weft_actors::ports::Clock;
 use weft_actors::trace::direction::{DirectionTrace, DirectionTraceArgs};
 use weft_actors::trace::source::{SourceTrace, SourceTraceArgs};
-use weft_core::instance::InstanceId;
-use weft_core::trace::id::Draw;
+use weft_core::common::instance::InstanceId;
+use weft_core::outputs::trace::id::TraceSampler;
 
 use crate::config::{ConfigError, Direction, Instance};
 use crate::node::error::NodeError;
@@ -55,8 +55,8 @@ impl Traces {
         }))
     }
 
-    fn draw(&self, instance: &str) -> Draw {
-        Draw::new(&self.neighbours.deployment.cluster, instance, self.one_in)
+    fn draw(&self, instance: &str) -> TraceSampler {
+        TraceSampler::new(&self.neighbours.deployment.cluster, instance, self.one_in)
     }
 
     /// Returns the tracer for an instance of this site. `passes_on` says whether it relays other instances'

@@ -8,9 +8,9 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use rustls::RootCertStore;
 use serde::Serialize;
-use weft_actors::referee::ports::{Arbiter, ArbiterError, OpenCase};
-use weft_core::filter::referee::{Claim, Contest, Row, Winner};
-use weft_core::instance::InstanceId;
+use weft_actors::resolver::ports::{ConflictWebhook, ConflictWebhookError, OpenCase};
+use weft_core::common::instance::InstanceId;
+use weft_core::transport::filter::resolver::{Claim, Contest, Row, Winner};
 use weft_sinks::webhook_client;
 
 use crate::cause::of_tls;
@@ -43,14 +43,14 @@ struct WebhookQuestion<'a> {
     primary_key: Vec<&'a str>,
     /// The SCN of the incoming change.
     scn: String,
-    incoming: Posted<'a>,
-    local: Posted<'a>,
+    incoming: WebhookRow<'a>,
+    local: WebhookRow<'a>,
     /// The row that is stored until the webhook has replied.
     last_write_wins: &'static str,
 }
 
 #[derive(Serialize)]
-struct Posted<'a> {
+struct WebhookRow<'a> {
     /// The values as text, by column name. It is null if the row was deleted.
     row: Option<&'a Row>,
     /// Version time in microseconds since 1970 UTC.
@@ -83,9 +83,9 @@ impl HttpArbiter {
         })
     }
 
-    fn posted<'a>(&'a self, claim: &'a Claim) -> Posted<'a> {
+    fn posted<'a>(&'a self, claim: &'a Claim) -> WebhookRow<'a> {
         let instance = self.names.get(&claim.stands_for.origin).map(String::as_str);
-        Posted {
+        WebhookRow {
             row: claim.row.as_ref(),
             time_us: claim.stands_for.time.0,
             instance,
@@ -113,7 +113,7 @@ impl HttpArbiter {
     }
 
     /// A TLS failure does not end by itself, so its cause is logged, but only once.
-    fn failure(&self, error: &reqwest::Error) -> ArbiterError {
+    fn failure(&self, error: &reqwest::Error) -> ConflictWebhookError {
         if let Some(cause) = of_tls(error)
             && !self.has_logged_tls.swap(true, Ordering::Relaxed)
         {
@@ -125,21 +125,21 @@ impl HttpArbiter {
                  its certificate into the channel's webhook.ca, and use a host name from the certificate in webhook.url"
             );
         }
-        if error.is_timeout() { ArbiterError::Timeout } else { ArbiterError::Unreachable }
+        if error.is_timeout() { ConflictWebhookError::Timeout } else { ConflictWebhookError::Unreachable }
     }
 
-    async fn post(&self, question: &impl Serialize) -> Result<Vec<u8>, ArbiterError> {
+    async fn post(&self, question: &impl Serialize) -> Result<Vec<u8>, ConflictWebhookError> {
         let failed = |error: reqwest::Error| self.failure(&error);
         let request = self.http.post(self.url.reveal().clone()).json(question);
         let mut answer = request.send().await.map_err(failed)?;
         self.has_logged_tls.store(false, Ordering::Relaxed);
         if answer.status() != reqwest::StatusCode::OK {
-            return Err(ArbiterError::Status);
+            return Err(ConflictWebhookError::Status);
         }
         let mut body = Vec::new();
         while let Some(chunk) = answer.chunk().await.map_err(failed)? {
             if body.len() + chunk.len() > ANSWER_BYTES_MAX {
-                return Err(ArbiterError::BadAnswer);
+                return Err(ConflictWebhookError::BadReply);
             }
             body.extend_from_slice(&chunk);
         }
@@ -147,15 +147,15 @@ impl HttpArbiter {
     }
 }
 
-impl Arbiter for HttpArbiter {
+impl ConflictWebhook for HttpArbiter {
     fn ask<'a>(
         &'a self,
         case: &'a OpenCase,
         contest: &'a Contest,
-    ) -> BoxFuture<'a, Result<Winner, ArbiterError>> {
+    ) -> BoxFuture<'a, Result<Winner, ConflictWebhookError>> {
         Box::pin(async move {
             let body = self.post(&self.question(case, contest)).await?;
-            winner(&body, contest.challenger_came_in).ok_or(ArbiterError::BadAnswer)
+            winner(&body, contest.challenger_came_in).ok_or(ConflictWebhookError::BadReply)
         })
     }
 }
@@ -215,8 +215,8 @@ mod tests {
     async fn an_https_webhook_is_asked_only_if_its_ca_is_trusted_and_its_name_matches() {
         for (name, is_trusted, expected) in [
             ("127.0.0.1", true, Ok(b"ok".to_vec())),
-            ("127.0.0.1", false, Err(ArbiterError::Unreachable)),
-            ("other.example", true, Err(ArbiterError::Unreachable)),
+            ("127.0.0.1", false, Err(ConflictWebhookError::Unreachable)),
+            ("other.example", true, Err(ConflictWebhookError::Unreachable)),
         ] {
             let (url, certificate) = https_server(name).await;
             let mut private_cas = RootCertStore::empty();

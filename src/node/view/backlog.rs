@@ -2,8 +2,8 @@
 //! pulls changes, so for a stalled direction it is derived from the report of the source's node.
 
 use weft_actors::status::{ChannelState, ChannelStatus, StatusReport};
-use weft_core::channel::backlog::BacklogFacts;
-use weft_core::scn::Scn;
+use weft_core::common::scn::Scn;
+use weft_core::transport::channel::backlog::BacklogFacts;
 
 use super::reasons::master;
 

@@ -7,10 +7,10 @@
 //! | `status` | Assembles the status, and implements the HTTP API's view of the node. |
 //! | `backlog` | Calculates how far each direction is behind its source. |
 //! | `stalls` | Finds directions that have waited too long for a database or a link. |
-//! | `asking` | Polls the other nodes for their status. |
+//! | `polling` | Polls the other nodes for their status. |
 
-pub mod asking;
 mod backlog;
+pub mod polling;
 pub mod reasons;
 pub mod stalls;
 pub mod status;

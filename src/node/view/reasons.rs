@@ -1,12 +1,12 @@
 //! Explains why a node, a capture or a direction is not working. Everything that shows a state uses these
 //! functions, so that the wording is the same everywhere.
 
+use weft_actors::direction_report::status::{DirectionStatus, Outage, Phase};
 use weft_actors::node::direction::RunningDirection;
-use weft_actors::node::post::{Post, Role};
-use weft_actors::report::status::{DirectionStatus, Outage, Phase};
+use weft_actors::node::instance_worker::{InstanceWorker, Role};
 use weft_actors::site::{Group, removed_line};
 use weft_actors::status::{ChannelState, SourceRole, SourceStatus, StatusReport};
-use weft_core::stop::{Reason, StopCode, StopKind};
+use weft_core::common::stop::{Reason, StopCode, StopKind};
 
 use crate::node::runtime::Runtime;
 
@@ -36,27 +36,27 @@ pub fn of_node(site: &str, node: &str, group: &Group, runtime: &Runtime) -> Vec<
 }
 
 /// Returns why the instance's changes are not reaching this node's event buffer.
-pub fn of_source(post: &Post) -> Option<Reason> {
-    let meanwhile = if post.is_served() {
+pub fn of_source(worker: &InstanceWorker) -> Option<Reason> {
+    let meanwhile = if worker.is_served() {
         "the node is still connecting to the database"
     } else {
         "the node is still copying the event buffer from the serving node"
     };
-    let health = post.captured.as_ref()?.args.board.get();
+    let health = worker.captured.as_ref()?.args.status_cell.get();
     health
         .is_interrupted()
         .then(|| health.reason.unwrap_or_else(|| StopCode::NodeNotReady.because(meanwhile)))
 }
 
 /// Returns why the node is not doing its work for the instance, not counting its directions.
-pub fn of_post(post: &Post) -> Option<String> {
-    let instance = &post.instance;
-    let role = post.role.borrow().clone();
+pub fn of_worker(worker: &InstanceWorker) -> Option<String> {
+    let instance = &worker.instance;
+    let role = worker.role.borrow().clone();
     match role {
         Role::Serve { .. } => {
-            of_source(post).map(|why| format!("the binlog of {instance} is not being read: {why}"))
+            of_source(worker).map(|why| format!("the binlog of {instance} is not being read: {why}"))
         }
-        Role::Follow => of_source(post)
+        Role::Follow => of_source(worker)
             .map(|why| format!("this node has no copy of the event buffer of {instance} yet: {why}")),
         Role::Rest => Some(format!("no node has been assigned to serve {instance} yet")),
         Role::Leave => Some("the node is shutting down".to_owned()),
@@ -96,11 +96,11 @@ fn of_held(status: &DirectionStatus) -> Option<Explanation> {
 
 /// Returns why a direction of this node is not running. A stalled one counts as running, so that the node
 /// stays ready while another site is down.
-pub fn of_standing(direction: &RunningDirection) -> Option<String> {
-    let status = direction.board.get();
-    let stands = matches!(status.phase, Phase::Starting | Phase::Stopped);
+pub fn of_stopped_direction(direction: &RunningDirection) -> Option<String> {
+    let status = direction.status_cell.get();
+    let is_stopped = matches!(status.phase, Phase::Starting | Phase::Stopped);
     let why = of_direction(&status).map_or_else(|| "it is still starting".to_owned(), |why| why.text);
-    stands.then(|| format!("channel {} is not running: {why}", direction.name()))
+    is_stopped.then(|| format!("channel {} is not running: {why}", direction.name()))
 }
 
 /// Returns the status from the instance's serving node. Reports of dead nodes are ignored.
@@ -179,7 +179,7 @@ pub fn pass_on(report: &mut StatusReport) {
 
 #[cfg(test)]
 mod tests {
-    use weft_core::scn::Scn;
+    use weft_core::common::scn::Scn;
 
     use super::*;
 

@@ -7,15 +7,15 @@ use std::time::Instant;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_actors::binlog::args::ReplicatorArgs;
-use weft_actors::board::Board;
+use weft_actors::direction_report::status::{DirectionStatus, Phase};
 use weft_actors::node::direction::RunningDirection;
-use weft_actors::node::post::Post;
+use weft_actors::node::instance_worker::InstanceWorker;
 use weft_actors::ports::Clock;
-use weft_actors::report::status::{DirectionStatus, Phase};
+use weft_actors::shared_cell::SharedCell;
 use weft_actors::site::Group;
 use weft_actors::status::{ChannelState, ChannelStatus, NodeStatus, SourceRole, SourceStatus, StatusReport};
-use weft_core::site::audit::Record;
-use weft_core::stop::Reason;
+use weft_core::cluster::site::audit::Record;
+use weft_core::common::stop::Reason;
 
 use crate::admin::binlogs::Binlogs;
 use crate::admin::conflicts::Conflicts;
@@ -39,22 +39,22 @@ use crate::node::configuration::settings::ClusterSettings;
 use crate::node::feeds::NodeFeeds;
 use crate::node::homes::NodeHomes;
 use crate::node::neighbours::clocks::Clocks;
-use crate::node::neighbours::heard::{ALIVE_MAX, Heard, NewsBoards, NodeReport, config_text};
+use crate::node::neighbours::reports::{ALIVE_MAX, NodeReport, PeerReports, SharedNews, config_text};
+use crate::node::node_metrics::{self, NodeMetrics};
 use crate::node::operators::audit::AuditLog;
+use crate::node::operators::channel_commands::Orders;
 use crate::node::operators::conflicts::ConflictLogs;
 use crate::node::operators::copy::NodeCopies;
+use crate::node::operators::drain::NodeDrains;
 use crate::node::operators::insights::NodeInsights;
 use crate::node::operators::instances::InstanceQueries;
 use crate::node::operators::migrations::NodeMigrations;
-use crate::node::operators::orders::Orders;
 use crate::node::operators::repair::NodeRepairs;
-use crate::node::operators::seats::Seats;
 use crate::node::operators::switchover::NodeSwitchovers;
 use crate::node::operators::verify::Comparisons;
 use crate::node::operators::{rewind, skip};
 use crate::node::runtime::{CurrentRuntime, Runtime};
 use crate::node::view::{backlog, reasons};
-use crate::node::vitals::{self, Vitals};
 use crate::node::wall_clock::WallClock;
 use crate::watch::marks::InstanceMarks;
 
@@ -77,12 +77,12 @@ pub struct NodeState {
     pub migrations: NodeMigrations,
     pub homes: Arc<NodeHomes>,
     pub switchovers: NodeSwitchovers,
-    pub seats: Seats,
+    pub drains: NodeDrains,
     /// The accounts from the node's own file. They apply while the running configuration has none.
-    pub begun_with: Vec<Account>,
-    pub vitals: Vitals,
-    pub heard: Heard,
-    pub news: NewsBoards,
+    pub startup_accounts: Vec<Account>,
+    pub node_metrics: NodeMetrics,
+    pub heard: PeerReports,
+    pub news: SharedNews,
     pub clocks: Clocks,
 }
 
@@ -102,8 +102,8 @@ impl NodeState {
 
     fn own(&self) -> StatusReport {
         let runtime = self.current.get();
-        let served = runtime.posts.iter().filter(|post| post.is_served());
-        let channels = served.flat_map(|post| &post.directions).map(|direction| self.channel(direction));
+        let served = runtime.workers.iter().filter(|worker| worker.is_served());
+        let channels = served.flat_map(|worker| &worker.directions).map(|direction| self.channel(direction));
         let view = self.group.view().borrow().clone();
         let marks = || runtime.marks.values().filter(|marks| runtime.serves(&marks.instance));
         let down = runtime.is_down.iter().filter(|(_, is_down)| is_down.get());
@@ -123,7 +123,7 @@ impl NodeState {
                 databases_down: down.map(|(instance, _)| instance.clone()).collect(),
             }],
             leader: view.leader,
-            sources: runtime.posts.iter().filter_map(|post| self.source(&runtime, post)).collect(),
+            sources: runtime.workers.iter().filter_map(|worker| self.source(&runtime, worker)).collect(),
             channels: channels.collect(),
             feeds: self.feeds.status(&runtime),
             archives: self.archives.status(),
@@ -136,14 +136,14 @@ impl NodeState {
         reasons::of_node(&self.node.site, &self.node.id, &self.group, runtime)
     }
 
-    fn source(&self, runtime: &Runtime, post: &Post) -> Option<SourceStatus> {
-        let args: &ReplicatorArgs = &post.captured.as_ref()?.args;
-        let status = args.board.get();
+    fn source(&self, runtime: &Runtime, worker: &InstanceWorker) -> Option<SourceStatus> {
+        let args: &ReplicatorArgs = &worker.captured.as_ref()?.args;
+        let status = args.status_cell.get();
         let (buffer_bytes, buffer_transactions) = args.buffer.size();
-        let reason = reasons::of_source(post);
+        let reason = reasons::of_source(worker);
         Some(SourceStatus {
             instance: args.instance.clone(),
-            role: if post.is_served() { SourceRole::Master } else { SourceRole::Follower },
+            role: if worker.is_served() { SourceRole::Master } else { SourceRole::Follower },
             node: self.node.id.clone(),
             scn: args.buffer.newest().map(|scn| scn.to_string()),
             oldest_scn: args.buffer.oldest().map(|scn| scn.to_string()),
@@ -154,21 +154,21 @@ impl NodeState {
             lag_ms: status.heartbeat.map(|_| status.lag_us(WallClock.now()) / 1_000),
             reason: reason.as_ref().map(Reason::to_string),
             code: reason.map(|reason| reason.code),
-            unlogged: runtime.unlogged[&post.instance].get(),
-            auto_increment: runtime.auto_increment[&post.instance].get(),
-            switchover: runtime.switchovers.get(&post.instance).and_then(|slot| slot.describe()),
+            unlogged: runtime.unlogged[&worker.instance].get(),
+            auto_increment: runtime.auto_increment[&worker.instance].get(),
+            switchover: runtime.switchovers.get(&worker.instance).and_then(|slot| slot.describe()),
             last_heard_ms: None,
         })
     }
 
     fn channel(&self, direction: &Arc<RunningDirection>) -> ChannelStatus {
-        let (status, runtime) = (direction.board.get(), self.current.get());
+        let (status, runtime) = (direction.status_cell.get(), self.current.get());
         let channel = runtime.neighbours.deployment.channels.get(&direction.channel);
         let watched = runtime
             .watched
             .get(&direction.channel)
             .filter(|_| channel.is_some_and(|of| of.directions[0].to == direction.to));
-        let recorded = runtime.conflicts_24h.get(&direction.to).and_then(Board::get);
+        let recorded = runtime.conflicts_24h.get(&direction.to).and_then(SharedCell::get);
         let mut verify = None;
         watched.into_iter().for_each(|watched| watched.update(|watched| verify = watched.status.clone()));
         let cut_off = (status.is_cut_off && status.phase.runs()).then_some(&direction.from);
@@ -237,7 +237,7 @@ impl AdminState for NodeState {
 
     fn accounts(&self) -> Vec<Account> {
         let running = self.current.get().neighbours.deployment.accounts.clone();
-        if running.is_empty() { self.begun_with.clone() } else { running }
+        if running.is_empty() { self.startup_accounts.clone() } else { running }
     }
 
     /// Merges this node's report with the latest report of every other node. A dead node's report on a
@@ -316,10 +316,10 @@ impl AdminState for NodeState {
         for instance in self.archives.opening(&runtime) {
             reasons.push(format!("the node is still opening the binlog archive of {instance}"));
         }
-        for post in &runtime.posts {
-            reasons.extend(reasons::of_post(post));
-            let directions = post.directions.iter().filter(|_| channels && post.is_served());
-            reasons.extend(directions.filter_map(|direction| reasons::of_standing(direction)));
+        for worker in &runtime.workers {
+            reasons.extend(reasons::of_worker(worker));
+            let directions = worker.directions.iter().filter(|_| channels && worker.is_served());
+            reasons.extend(directions.filter_map(|direction| reasons::of_stopped_direction(direction)));
         }
         if reasons.is_empty() { Ok(()) } else { Err(reasons) }
     }
@@ -373,7 +373,7 @@ impl AdminState for NodeState {
     }
 
     fn node_command(&self, command: NodeCommand) -> BoxFuture<'_, Result<(), CommandError>> {
-        self.seats.take(command).boxed()
+        self.drains.take(command).boxed()
     }
 
     fn configuration(&self) -> String {
@@ -405,7 +405,7 @@ impl AdminState for NodeState {
     }
 
     fn compared(&self, found: &[Compared]) -> Result<(), CommandError> {
-        vitals::show_compared(&self.current.get().neighbours.deployment, found, WallClock.now())
+        node_metrics::show_compared(&self.current.get().neighbours.deployment, found, WallClock.now())
     }
 
     fn conflicts(&self) -> &dyn Conflicts {
@@ -441,12 +441,12 @@ impl AdminState for NodeState {
     }
 
     fn measure(&self) {
-        self.vitals.measure(WallClock.now());
+        self.node_metrics.measure(WallClock.now());
         self.feeds.measure();
         self.archives.measure();
     }
 
     fn shown_of(&self, metrics: String) -> String {
-        vitals::without_removed(&self.current.get().neighbours.deployment, &metrics)
+        node_metrics::without_removed(&self.current.get().neighbours.deployment, &metrics)
     }
 }

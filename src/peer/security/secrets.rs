@@ -5,11 +5,11 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use weft_core::link::proof::{ClusterTokens, TOKEN_BYTES_MIN};
+use weft_core::transport::link::proof::{ClusterTokens, TOKEN_BYTES_MIN};
 
 use super::tls::TlsSides;
 use crate::config::{ConfigProblem, SecurityFile, SecurityFiles};
-use crate::peer::watched::{Watched, warn_if_open};
+use crate::peer::reload::{Watched, warn_if_open};
 
 /// How many bytes of a token file are read at most.
 const TOKEN_FILE_BYTES_MAX: u64 = 64 << 10;

@@ -1,13 +1,13 @@
 //! Runs the challenge and response with which two nodes prove that they know the cluster's token.
-//! [`proof`](weft_core::link::proof) has the layout of the messages.
+//! [`proof`](weft_core::transport::link::proof) has the layout of the messages.
 
 use rustls::crypto::ring;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use weft_actors::link::stream::MessageReader;
-use weft_core::link::codec::{MAGIC, PREAMBLE_BYTES, TokensDiffer};
-use weft_core::link::handshake::{HandshakeRefusal, Own};
-use weft_core::link::message::{FromServer, Hello};
-use weft_core::link::proof::{
+use weft_core::transport::link::codec::{MAGIC, PREAMBLE_BYTES, TokensDiffer};
+use weft_core::transport::link::handshake::{HandshakeRefusal, LocalIdentity};
+use weft_core::transport::link::message::{FromServer, Hello};
+use weft_core::transport::link::proof::{
     ANSWER_BYTES, Caller, Challenge, ClusterToken, ClusterTokens, INTRODUCTION_BYTES, NONCE_BYTES, Nonce,
     is_opening, opening,
 };
@@ -46,7 +46,7 @@ pub(super) async fn receive<S>(
     stream: &mut S,
     tokens: &ClusterTokens,
     binding: &[u8],
-    own: &Own,
+    own: &LocalIdentity,
 ) -> Result<(), SecurityError>
 where
     S: AsyncRead + AsyncWrite + Send + Unpin,

@@ -12,7 +12,7 @@ use weft_actors::binlog::ledger::SharedLedger;
 use weft_actors::link::addresses::Addresses;
 use weft_actors::link::puller::{PullHandle, PullerConfig, spawn};
 use weft_actors::link::server::LinkServer;
-use weft_actors::link::{SourceHandle, Sources, StartPositions};
+use weft_actors::link::{SourceHandle, SourceState, Sources};
 use weft_actors::ports::FrameStream;
 use weft_actors::ports::Refill;
 use weft_actors::ports::{EventBuffer, FrameReader, FrameRef, PeerError, Peers, SourceError};
@@ -21,16 +21,16 @@ use weft_actors::testing::buffer::ModelBuffer;
 use weft_actors::testing::clock::ModelClock;
 use weft_actors::testing::transactions::{format_entry, inserts, scn, table_entry};
 use weft_actors::trace::source::SourceTrace;
-use weft_core::buffer::frame;
-use weft_core::buffer::row_filter::RowFilter;
-use weft_core::instance::InstanceId;
-use weft_core::ledger::Ledger;
-use weft_core::link::handshake::Own;
-use weft_core::link::message::{FromClient, FromServer, Hello, PROTOCOL, Purpose};
-use weft_core::scn::Scn;
-use weft_core::stop::StopCode;
-use weft_core::tables::{TableFilter, TableName};
-use weft_core::transaction::Transaction;
+use weft_core::capture::buffer::frame;
+use weft_core::capture::buffer::row_filter::RowFilter;
+use weft_core::capture::ledger::Ledger;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::StopCode;
+use weft_core::common::tables::{TableFilter, TableName};
+use weft_core::common::transaction::Transaction;
+use weft_core::transport::link::handshake::LocalIdentity;
+use weft_core::transport::link::message::{FromClient, FromServer, Hello, PROTOCOL, Purpose};
 
 use super::connect::TcpPeers;
 use super::listener::{ListenError, PeerListener};
@@ -52,7 +52,7 @@ impl Sources for TestNode {
 /// A fake source instance, which has all transactions for readers that are older than the buffer.
 struct TestInstance(ModelBuffer);
 
-impl StartPositions for TestInstance {
+impl SourceState for TestInstance {
     fn channel_start<'a>(&'a self, _channel: &'a str) -> BoxFuture<'a, Result<Scn, SourceError>> {
         async { Ok(Scn::ZERO) }.boxed()
     }
@@ -109,7 +109,7 @@ fn node_with(buffer: Arc<dyn EventBuffer>, instance: &ModelBuffer) -> LinkServer
         backlog_sent: Default::default(),
     };
     LinkServer {
-        own: Own::new("shop", "sh-1"),
+        own: LocalIdentity::new("shop", "sh-1"),
         sources: Arc::new(TestNode(Arc::new(handle))),
         clock: Arc::new(ModelClock::default()),
         status: Arc::new(|| "{}".to_owned()),

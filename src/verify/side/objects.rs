@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
-use weft_core::ddl::objects::definition::{ObjectDefinition, ObjectDifference, differences};
-use weft_core::ddl::objects::scope::{carries, wanted_in};
-use weft_core::tables::{NameCase, TableFilter, TableName};
-use weft_mysql::ask::TextRow;
+use weft_core::capture::ddl::objects::definition::{ObjectDefinition, ObjectDifference, differences};
+use weft_core::capture::ddl::objects::scope::{carries, wanted_in};
+use weft_core::common::tables::{NameCase, TableFilter, TableName};
+use weft_mysql::checked_query::TextRow;
 use weft_mysql::grants::{CURRENT_USER, Grants, SHOW_GRANTS};
-use weft_mysql::names::{NAME_CASE, SCHEMAS};
 use weft_mysql::objects::privileges::lacking_to_read;
 use weft_mysql::objects::query::ObjectQuery;
+use weft_mysql::table_name_case::{NAME_CASE, SCHEMAS};
 
 use super::Side;
+use crate::phrases::counted;
 use crate::verify::report::TableReport;
-use crate::verify::{Listener, PairToCompare, VerifyError};
-use crate::words::counted;
+use crate::verify::{ComparisonListener, PairToCompare, VerifyError};
 
 /// Differing definitions are read this many times, with this pause, because a DDL statement may still be in
 /// flight.
@@ -30,7 +30,7 @@ impl Side {
     }
 
     /// The names under which the objects of the channel's schemas are reported.
-    pub(in crate::verify) async fn object_queues(
+    pub(in crate::verify) async fn stored_object_names(
         &mut self,
         filter: &TableFilter,
     ) -> Result<Vec<TableName>, VerifyError> {
@@ -79,7 +79,7 @@ pub(in crate::verify) async fn compare(
     (left, right): (&mut Side, &mut Side),
     pair: &PairToCompare,
     found: &mut TableReport,
-    listener: &mut dyn Listener,
+    listener: &mut dyn ComparisonListener,
 ) -> Result<(), VerifyError> {
     let (schema, is_one_flavour) =
         (found.table.schema.clone(), left.dialect.flavour() == right.dialect.flavour());

@@ -1,7 +1,7 @@
 //! Counts the rows that one instance has and others lack, by their primary keys alone.
 
-use weft_core::verify::multiset::total_rows;
-use weft_core::verify::{RowKey, Side as Which};
+use weft_core::apply::verify::multiset::total_rows;
+use weft_core::apply::verify::{RowKey, Side as Which};
 
 use super::Survey;
 use crate::verify::VerifyError;

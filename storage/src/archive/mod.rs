@@ -10,7 +10,7 @@
 //! another node.
 
 mod blocks;
-mod shelf;
+mod directory;
 #[cfg(test)]
 mod tests;
 
@@ -24,17 +24,17 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use weft_actors::ports::StoreError;
 use weft_actors::ports::archive::{Archive, ArchivedBytes, ListingWatch, WritableArchive};
-use weft_core::archive::file::{ArchiveFile, ArchivePlace};
-use weft_core::archive::listing::{ListedFile, Listing};
-use weft_core::archive::scan::FileScanner;
+use weft_core::outputs::archive::file::{ArchiveFile, ArchivePosition};
+use weft_core::outputs::archive::listing::{ListedFile, Listing};
+use weft_core::outputs::archive::scan::FileScanner;
 
-use shelf::Shelf;
+use directory::ArchiveDirectory;
 
 const SCAN_BYTES: u64 = 1 << 20;
 
 /// An archive on disk. One task appends to it, another may compress and purge files, and any number may read.
 pub struct DiskArchive {
-    shelf: Shelf,
+    files_on_disk: ArchiveDirectory,
     listing: watch::Sender<Arc<Listing>>,
     newest: Mutex<Option<GrowingFile>>,
     grew_at: Mutex<Option<Instant>>,
@@ -58,7 +58,7 @@ impl DiskArchive {
     pub fn new(directory: &Path) -> DiskArchive {
         let listing = watch::Sender::default();
         DiskArchive {
-            shelf: Shelf::new(directory),
+            files_on_disk: ArchiveDirectory::new(directory),
             listing,
             newest: Mutex::default(),
             grew_at: Mutex::default(),
@@ -71,7 +71,7 @@ impl DiskArchive {
         self.is_failing.store(is_failing, Ordering::Relaxed);
     }
 
-    fn go_on_with(&self, mut files: Vec<ListedFile>) -> Result<(), StoreError> {
+    fn resume_with(&self, mut files: Vec<ListedFile>) -> Result<(), StoreError> {
         let mut newest = lock(&self.newest);
         *newest = None;
         while let (None, Some(last)) = (&*newest, files.last_mut()) {
@@ -80,7 +80,7 @@ impl DiskArchive {
             if last.length > 0 {
                 *newest = Some(growing);
             } else {
-                self.shelf.remove(growing.about.number)?;
+                self.files_on_disk.remove(growing.about.number)?;
                 files.pop();
             }
         }
@@ -91,8 +91,8 @@ impl DiskArchive {
     }
 
     fn reopen(&self, about: &ArchiveFile) -> Result<GrowingFile, StoreError> {
-        let (file, mut scanner) = (self.shelf.unpack(about.number)?, FileScanner::new(about));
-        let failed = self.shelf.failure(about.number);
+        let (file, mut scanner) = (self.files_on_disk.unpack(about.number)?, FileScanner::new(about));
+        let failed = self.files_on_disk.failure(about.number);
         let (length, mut piece) = (file.metadata().map_err(&failed)?.len(), Vec::new());
         while scanner.fed() < length {
             piece.resize((length - scanner.fed()).min(SCAN_BYTES) as usize, 0);
@@ -109,7 +109,8 @@ impl DiskArchive {
 
     fn add(&self, growing: &mut GrowingFile, bytes: &[u8]) -> Result<(), StoreError> {
         let GrowingFile { about, file, scanner } = growing;
-        let written = file.write_all_at(bytes, scanner.fed()).map_err(self.shelf.failure(about.number));
+        let written =
+            file.write_all_at(bytes, scanner.fed()).map_err(self.files_on_disk.failure(about.number));
         let written = written.inspect_err(|_| self.set_failing(true));
         let damaged = |error| StoreError {
             path: about.name(),
@@ -125,12 +126,14 @@ impl DiskArchive {
             let follows =
                 about.follows.filter(|ends| ends.number == old.number && ends.position <= scanner.fed());
             closed = follows.map_or(0, |ends| ends.position).max(scanner.whole().position);
-            file.set_len(closed).and_then(|()| file.sync_all()).map_err(self.shelf.failure(old.number))?;
+            file.set_len(closed)
+                .and_then(|()| file.sync_all())
+                .map_err(self.files_on_disk.failure(old.number))?;
         }
-        let (file, scanner) = (self.shelf.create(about.number)?, FileScanner::new(&about));
+        let (file, scanner) = (self.files_on_disk.create(about.number)?, FileScanner::new(&about));
         let mut growing = GrowingFile { about, file, scanner };
         self.add(&mut growing, head)?;
-        self.shelf.describe(&growing.about)?;
+        self.files_on_disk.describe(&growing.about)?;
         let whole = growing.scanner.whole();
         self.change(|listing| {
             listing.files.last_mut().into_iter().for_each(|last| last.length = closed);
@@ -149,7 +152,7 @@ impl DiskArchive {
 impl WritableArchive for DiskArchive {
     fn load(&self) -> Result<(), StoreError> {
         let _tidying = lock(&self.tidying);
-        let loaded = self.shelf.list().and_then(|files| self.go_on_with(files));
+        let loaded = self.files_on_disk.list().and_then(|files| self.resume_with(files));
         self.set_failing(loaded.is_err());
         loaded
     }
@@ -195,16 +198,16 @@ impl WritableArchive for DiskArchive {
     fn drop_newest(&self) -> Result<(), StoreError> {
         let _tidying = lock(&self.tidying);
         let mut files = self.listing().files.clone();
-        files.pop().map_or(Ok(()), |dropped| self.shelf.remove(dropped.file.number))?;
-        self.go_on_with(files)
+        files.pop().map_or(Ok(()), |dropped| self.files_on_disk.remove(dropped.file.number))?;
+        self.resume_with(files)
     }
 
-    fn part(&self, at: Option<ArchivePlace>) {
+    fn part(&self, at: Option<ArchivePosition>) {
         self.listing
             .send_if_modified(|listing| std::mem::replace(&mut Arc::make_mut(listing).parted, at) != at);
     }
 
-    fn share(&self, to: Option<ArchivePlace>) {
+    fn share(&self, to: Option<ArchivePosition>) {
         self.listing
             .send_if_modified(|listing| std::mem::replace(&mut Arc::make_mut(listing).shared, to) != to);
     }
@@ -213,18 +216,18 @@ impl WritableArchive for DiskArchive {
         let _tidying = lock(&self.tidying);
         let numbers: Vec<u32> = self.listing().files.iter().map(|listed| listed.file.number).collect();
         let Some((newest, closed)) = numbers.split_last() else { return Ok((0, false)) };
-        let mut plain = closed.iter().filter(|number| self.shelf.is_plain(**number));
+        let mut plain = closed.iter().filter(|number| self.files_on_disk.is_plain(**number));
         // Continue even if compression fails, because on a full disk only purging helps.
-        let packed = plain.next().map_or(Ok(()), |number| self.shelf.pack(*number));
+        let packed = plain.next().map_or(Ok(()), |number| self.files_on_disk.pack(*number));
         let mut bytes: u64 =
-            closed.iter().chain([newest]).map(|number| self.shelf.stored_bytes(*number)).sum();
+            closed.iter().chain([newest]).map(|number| self.files_on_disk.stored_bytes(*number)).sum();
         for number in closed {
             if bytes <= keep_bytes {
                 break;
             }
             self.change(|listing| listing.files.retain(|listed| listed.file.number != *number));
-            bytes = bytes.saturating_sub(self.shelf.stored_bytes(*number));
-            self.shelf.remove(*number)?;
+            bytes = bytes.saturating_sub(self.files_on_disk.stored_bytes(*number));
+            self.files_on_disk.remove(*number)?;
         }
         packed.map(|()| (bytes, plain.next().is_some()))
     }
@@ -240,6 +243,6 @@ impl Archive for DiskArchive {
     }
 
     fn open(&self, number: u32) -> Result<Box<dyn ArchivedBytes>, StoreError> {
-        self.shelf.open(number)
+        self.files_on_disk.open(number)
     }
 }

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 use weft_actors::archive::reader::{ArchiveReadError, ArchiveReader, ReadProgress};
-use weft_core::archive::listing::ReaderBound;
-use weft_core::archive::testing::{TestLog, at, file};
-use weft_core::binlog::events::Events;
-use weft_core::serve::terms::{ClientGtids, DumpError, DumpTerms, MariaDbState};
+use weft_core::capture::binlog::event_batch::Events;
+use weft_core::outputs::archive::listing::ReaderBound;
+use weft_core::outputs::archive::testing::{TestLog, at, file};
+use weft_core::outputs::serve::options::{ClientGtids, DumpError, DumpOptions, MariaDbState};
 
 use super::*;
 
@@ -110,7 +110,7 @@ async fn reader(
     file: &str,
     position: u64,
 ) -> Result<ArchiveReader, ArchiveReadError> {
-    let terms = DumpTerms::all(file.into(), position, ClientGtids::None);
+    let terms = DumpOptions::all(file.into(), position, ClientGtids::None);
     ArchiveReader::open(archive.clone(), terms, ReaderBound::Shared, Duration::from_secs(10)).await
 }
 
@@ -140,7 +140,7 @@ async fn at_a_gap_a_client_that_has_what_is_missing_is_to_come_again_and_another
         let (_directory, archive, _) = filled(&[2]);
         let state =
             MariaDbState { position: position.parse().expect("a position"), ..MariaDbState::default() };
-        let terms = DumpTerms::all(String::new(), 4, ClientGtids::MariaDb(state));
+        let terms = DumpOptions::all(String::new(), 4, ClientGtids::MariaDb(state));
         let mut reading = ArchiveReader::open(archive.clone(), terms, ReaderBound::Primary, Duration::ZERO)
             .await
             .expect("it is found");

@@ -6,17 +6,17 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use weft_actors::ports::BufferError;
-use weft_core::buffer::frame::{self, FramePrefix};
-use weft_core::buffer::history::HistoryDigest;
-use weft_core::scn::Scn;
-use weft_core::transaction::Transaction;
+use weft_core::capture::buffer::digest::HistoryDigest;
+use weft_core::capture::buffer::frame::{self, FramePrefix};
+use weft_core::common::scn::Scn;
+use weft_core::common::transaction::Transaction;
 
-use super::chain::{Chain, Completed, Follows, FramePlace};
+use super::chain::{Completed, Follows, FramePlace, HistoryEnd};
 use super::layout::{DATA_AT, SegmentHead};
 use super::ring::Ring;
 use super::segment::{Segment, SegmentWriter};
-use crate::data::room::with_room;
-use crate::data::trouble::REBUILD_DATA;
+use crate::data::disk_full::retry_when_disk_full;
+use crate::data::remedy::REBUILD_DATA;
 
 /// How many bytes of the encoding buffer are kept between frames.
 const SCRATCH_BYTES_KEPT: usize = 8 << 20;
@@ -31,7 +31,7 @@ const WAITING_FRAME_BYTES_MAX: usize = 16 << 10;
 /// The writer of an event buffer. Each buffer has one, protected by a lock.
 #[derive(Default)]
 pub struct Appender {
-    pub chain: Chain,
+    pub chain: HistoryEnd,
     /// The writer of the newest segment, or `None` before the first frame.
     active: Option<SegmentWriter>,
     /// The offset of the next frame in that segment.
@@ -59,7 +59,7 @@ impl Appender {
     ///
     /// # Errors
     /// The newest segment cannot be opened.
-    pub fn resume(chain: Chain, newest: Option<&Arc<Segment>>) -> io::Result<Appender> {
+    pub fn resume(chain: HistoryEnd, newest: Option<&Arc<Segment>>) -> io::Result<Appender> {
         let at = newest.map_or(DATA_AT, |segment| segment.end().offset);
         let active = newest.map(|segment| SegmentWriter::open(segment, at)).transpose()?;
         Ok(Appender { chain, active, at, ..Appender::default() })
@@ -218,7 +218,7 @@ impl Appender {
     fn write_at(&mut self, ring: &Ring, at: u64, bytes: &[u8]) -> io::Result<()> {
         let needed_from = self.needed_from();
         let active = self.active.as_mut().expect("there is a segment with room");
-        let written = with_room(&|| ring.reclaim_oldest(needed_from), || active.write(at, bytes));
+        let written = retry_when_disk_full(&|| ring.reclaim_oldest(needed_from), || active.write(at, bytes));
         self.has_failed = written.is_err();
         written
     }
@@ -270,7 +270,9 @@ impl Appender {
         let limit = self.needed_from();
         self.evictable_below = limit;
         ring.fit_budget(head.file_bytes, limit);
-        with_room(&|| ring.reclaim_oldest(limit), || Segment::create(&ring.directory, head.clone()))
+        retry_when_disk_full(&|| ring.reclaim_oldest(limit), || {
+            Segment::create(&ring.directory, head.clone())
+        })
     }
 
     fn publish(&mut self, ring: &Ring, active: &Arc<Segment>, done: &Completed) {

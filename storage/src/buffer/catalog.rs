@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard};
 
 use weft_actors::ports::BufferError;
-use weft_core::catalog::{CatalogEntry, CatalogId};
+use weft_core::common::catalog::{CatalogEntry, CatalogId};
 
 use super::layout::{CATALOG_KIND, read_archive};
 use crate::data::records::{self, FileKind, HEAD_BYTES, RecordReader};
-use crate::data::trouble::{REBUILD_DATA, Trouble};
+use crate::data::remedy::{REBUILD_DATA, Remedy};
 
 /// The catalog of one instance.
 pub struct Catalog {

@@ -2,9 +2,9 @@
 //! recovery use this same rule.
 
 use rkyv::{Archive, Deserialize, Serialize};
-use weft_core::buffer::frame::FramePrefix;
-use weft_core::buffer::history::HistoryDigest;
-use weft_core::scn::Scn;
+use weft_core::capture::buffer::digest::HistoryDigest;
+use weft_core::capture::buffer::frame::FramePrefix;
+use weft_core::common::scn::Scn;
 
 /// The location of a frame.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub struct OpenTransaction {
 
 /// The end of a history.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Chain {
+pub struct HistoryEnd {
     /// The newest complete transaction, or the SCN that was set as the start of the history.
     pub whole: Option<Scn>,
     /// The last frame, which may be part of a transaction.
@@ -59,7 +59,7 @@ pub struct Completed {
     pub first: Option<FramePlace>,
 }
 
-impl Chain {
+impl HistoryEnd {
     /// Returns how the frame would continue the history. A frame may start a transaction while another is
     /// open, because capture reads a large transaction again from its start after a lost connection.
     pub fn follows(&self, frame: &FramePrefix) -> Follows {
@@ -80,7 +80,7 @@ impl Chain {
     }
 
     /// Appends a frame, after which the history has this digest. The caller must have checked
-    /// [`Chain::follows`], and must roll back an open transaction before it starts another.
+    /// [`HistoryEnd::follows`], and must roll back an open transaction before it starts another.
     pub fn take(&mut self, frame: &FramePrefix, digest: HistoryDigest, at: FramePlace) -> Option<Completed> {
         let scn = frame.scn.transaction();
         if frame.begins() {
@@ -114,7 +114,7 @@ impl Chain {
 
 #[cfg(test)]
 mod tests {
-    use weft_core::transaction::Part;
+    use weft_core::common::transaction::Part;
 
     use super::*;
 
@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn parts_follow_in_their_order_and_a_new_start_follows_too() {
-        let mut chain = Chain::default();
+        let mut chain = HistoryEnd::default();
         assert_eq!(chain.take(&frame(10, 0, None), SOME, HERE).map(|done| done.scn.log_pos), Some(10));
         assert_eq!(chain.follows(&frame(10, 0, None)), Follows::Not);
         assert_eq!(chain.follows(&frame(20, 5, Some((1, false)))), Follows::Not);

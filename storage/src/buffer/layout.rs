@@ -23,10 +23,10 @@
 use rkyv::rancor::Failure;
 use rkyv::util::AlignedVec;
 use rkyv::{Archive, Deserialize, Serialize};
-use weft_core::buffer::history::HistoryDigest;
-use weft_core::scn::{SCN_BYTES, Scn};
+use weft_core::capture::buffer::digest::HistoryDigest;
+use weft_core::common::scn::{SCN_BYTES, Scn};
 
-use super::chain::Chain;
+use super::chain::HistoryEnd;
 use crate::data::records::FileKind;
 
 /// Where the first frame of a segment begins; a multiple of the frames' alignment.
@@ -46,7 +46,7 @@ pub const INDEX_KIND: FileKind = FileKind { magic: *b"WEFTINDX", version: 1 };
 pub const META_KIND: FileKind = FileKind { magic: *b"WEFTMETA", version: 1 };
 /// The schema history.
 pub const CATALOG_KIND: FileKind =
-    FileKind { magic: *b"WEFTCTLG", version: weft_core::catalog::CATALOG_FORMAT };
+    FileKind { magic: *b"WEFTCTLG", version: weft_core::common::catalog::CATALOG_FORMAT };
 
 /// The head of a segment.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -84,8 +84,8 @@ impl SegmentHead {
     }
 
     /// Returns the end of the history before this segment.
-    pub fn chain(&self) -> Chain {
-        Chain { whole: self.whole, last_frame: self.last_frame, digest: self.digest, open: None }
+    pub fn chain(&self) -> HistoryEnd {
+        HistoryEnd { whole: self.whole, last_frame: self.last_frame, digest: self.digest, open: None }
     }
 
     /// Decodes the header of a segment, or returns `None` if it is incomplete, damaged or in another format.
@@ -147,7 +147,7 @@ pub struct SegmentIndex {
     /// The segment's frames refer only to catalog ids below this number.
     pub catalog_entries: u32,
     /// The end of the history at the end of this segment.
-    pub chain: Chain,
+    pub chain: HistoryEnd,
     pub summary: Summary,
 }
 

@@ -8,11 +8,11 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
 use weft_actors::ports::{BufferError, EventBuffer, FrameReader};
-use weft_core::buffer::frame;
-use weft_core::buffer::history::HistoryDigest;
-use weft_core::catalog::{CatalogEntry, CatalogId};
-use weft_core::scn::Scn;
-use weft_core::transaction::Transaction;
+use weft_core::capture::buffer::digest::HistoryDigest;
+use weft_core::capture::buffer::frame;
+use weft_core::common::catalog::{CatalogEntry, CatalogId};
+use weft_core::common::scn::Scn;
+use weft_core::common::transaction::Transaction;
 
 use super::appender::Appender;
 use super::catalog::Catalog;
@@ -20,9 +20,9 @@ use super::layout::{DATA_AT, INDEX_KIND, SegmentIndex};
 use super::reader::MmapReader;
 use super::ring::Ring;
 use super::segment::Segment;
+use crate::data::disk_full::retry_when_disk_full;
 use crate::data::files::{sync_directory_of, write_atomically};
 use crate::data::records;
-use crate::data::room::with_room;
 
 /// The advice in errors about frames that other nodes sent.
 const COPIED_AGAIN: &str = "the transaction will be copied again";
@@ -92,7 +92,7 @@ impl MmapBuffer {
         }
         for (segment, end) in segments.iter().zip(&reached) {
             if end.sealed {
-                with_room(&|| self.make_room(), || write_index(segment, end.offset, entries))?;
+                retry_when_disk_full(&|| self.make_room(), || write_index(segment, end.offset, entries))?;
             }
             *synced = match end.sealed {
                 true => Synced { segment: segment.head.number + 1, offset: 0 },
@@ -214,7 +214,7 @@ impl EventBuffer for MmapBuffer {
     }
 
     fn wants_checkpoint(&self) -> bool {
-        self.ring.is_mostly_kept()
+        self.ring.is_mostly_retained()
     }
 
     fn reader(&self, after: Scn) -> Result<Box<dyn FrameReader>, BufferError> {

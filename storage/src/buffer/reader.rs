@@ -4,8 +4,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
 use weft_actors::ports::{BufferError, FrameReader, FrameRef};
-use weft_core::buffer::frame::{self, FrameError, FramePrefix};
-use weft_core::scn::Scn;
+use weft_core::capture::buffer::frame::{self, FrameError, FramePrefix};
+use weft_core::common::scn::Scn;
 
 use super::appender::Appender;
 use super::ring::Ring;

@@ -14,17 +14,17 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use weft_core::buffer::frame::{self, FramePrefix, PREFIX_BYTES};
-use weft_core::transaction::Transaction;
+use weft_core::capture::buffer::frame::{self, FramePrefix, PREFIX_BYTES};
+use weft_core::common::transaction::Transaction;
 
-use super::chain::{Chain, Follows, FramePlace, OpenTransaction};
+use super::chain::{Follows, FramePlace, HistoryEnd, OpenTransaction};
 use super::layout::{DATA_AT, INDEX_KIND, SegmentIndex, read_archive};
-use super::segment::{Notes, Segment, write_zeros};
+use super::segment::{Segment, SegmentMetadata, write_zeros};
 use crate::data::records::RecordReader;
 
 /// The result of recovery.
 pub struct Recovered {
-    pub chain: Chain,
+    pub chain: HistoryEnd,
     /// The published segments, oldest first.
     pub segments: Vec<Arc<Segment>>,
     /// How many of the oldest segments are synced and have index files.
@@ -42,8 +42,8 @@ pub fn recover(directory: &Path, instance: &str, catalog_entries: u32) -> io::Re
         directory,
         instance,
         catalog_entries,
-        chain: Chain::default(),
-        kept: Vec::new(),
+        chain: HistoryEnd::default(),
+        recovered: Vec::new(),
         dropped_segments: 0,
     };
     recovery.load()?;
@@ -51,14 +51,14 @@ pub fn recover(directory: &Path, instance: &str, catalog_entries: u32) -> io::Re
     while recovery.read_newest_after_all()? {
         cut_bytes += recovery.cut()?;
     }
-    let Recovery { chain, kept, dropped_segments, .. } = recovery;
-    let on_disk = kept.iter().take_while(|kept| kept.indexed).count() as u64;
-    let count = kept.len();
-    let publish = |(at, kept): (usize, RecoveredSegment)| {
-        kept.segment.publish(kept.end, at + 1 < count);
-        Arc::new(kept.segment)
+    let Recovery { chain, recovered, dropped_segments, .. } = recovery;
+    let on_disk = recovered.iter().take_while(|recovered| recovered.indexed).count() as u64;
+    let count = recovered.len();
+    let publish = |(at, recovered): (usize, RecoveredSegment)| {
+        recovered.segment.publish(recovered.end, at + 1 < count);
+        Arc::new(recovered.segment)
     };
-    let segments = kept.into_iter().enumerate().map(publish).collect();
+    let segments = recovered.into_iter().enumerate().map(publish).collect();
     Ok(Recovered { chain, segments, on_disk, cut_bytes, dropped_segments })
 }
 
@@ -85,8 +85,8 @@ struct Recovery<'a> {
     instance: &'a str,
     catalog_entries: u32,
     /// The end of the history that has been recovered so far.
-    chain: Chain,
-    kept: Vec<RecoveredSegment>,
+    chain: HistoryEnd,
+    recovered: Vec<RecoveredSegment>,
     dropped_segments: u64,
 }
 
@@ -103,18 +103,18 @@ impl Recovery<'_> {
         for (number, index) in found.by_ref() {
             let may_go = on_disk.is_some_and(|last| number <= last);
             let mut admitted = self.admit(number, index.as_ref())?;
-            if may_go && matches!(admitted, Admitted::Refused) && !self.kept.is_empty() {
-                self.drop_kept()?;
+            if may_go && matches!(admitted, Admitted::Refused) && !self.recovered.is_empty() {
+                self.drop_recovered()?;
                 admitted = self.admit(number, index.as_ref())?;
             }
             match admitted {
-                Admitted::Sound(kept) => self.kept.push(kept),
+                Admitted::Sound(recovered) => self.recovered.push(recovered),
                 Admitted::Torn(_) | Admitted::Refused if may_go => {
                     self.drop(number)?;
-                    self.drop_kept()?;
+                    self.drop_recovered()?;
                 }
-                Admitted::Torn(kept) => {
-                    self.kept.push(kept);
+                Admitted::Torn(recovered) => {
+                    self.recovered.push(recovered);
                     break;
                 }
                 Admitted::Refused => {
@@ -137,7 +137,7 @@ impl Recovery<'_> {
         if head.instance != self.instance {
             return Ok(Admitted::Refused);
         }
-        if let Some(last) = self.kept.last() {
+        if let Some(last) = self.recovered.last() {
             let follows = last.segment.head.number + 1 == number && self.chain.last_frame == head.last_frame;
             if !follows {
                 return Ok(Admitted::Refused);
@@ -160,7 +160,7 @@ impl Recovery<'_> {
             return Admitted::Refused;
         }
         segment.set_verified(DATA_AT);
-        *segment.notes_mut() = Notes { summary: index.summary.clone(), chain_at_end: index.chain };
+        *segment.notes_mut() = SegmentMetadata { summary: index.summary.clone(), chain_at_end: index.chain };
         self.chain = index.chain;
         Admitted::Sound(RecoveredSegment { segment, end: index.end, indexed: true })
     }
@@ -189,9 +189,11 @@ impl Recovery<'_> {
             if let Some(done) = self.chain.take(&prefix, digest, FramePlace { segment: number, offset }) {
                 match done.first {
                     Some(first) if first.segment != number => {
-                        let began_in =
-                            self.kept.iter().find(|kept| kept.segment.head.number == first.segment);
-                        began_in.into_iter().for_each(|kept| kept.segment.note_begun(&done));
+                        let began_in = self
+                            .recovered
+                            .iter()
+                            .find(|recovered| recovered.segment.head.number == first.segment);
+                        began_in.into_iter().for_each(|recovered| recovered.segment.note_begun(&done));
                     }
                     _ => segment.note_begun(&done),
                 }
@@ -204,15 +206,15 @@ impl Recovery<'_> {
             // transaction.
             segment.notes_mut().summary.floor = segment.head.whole;
         }
-        let kept = RecoveredSegment { segment, end: offset, indexed: false };
-        if torn { Admitted::Torn(kept) } else { Admitted::Sound(kept) }
+        let recovered = RecoveredSegment { segment, end: offset, indexed: false };
+        if torn { Admitted::Torn(recovered) } else { Admitted::Sound(recovered) }
     }
 
     /// Sets what follows from a segment's first frame alone.
     fn meet_first(&mut self, segment: &Segment, prefix: &FramePrefix) {
         if prefix.begins() {
             segment.notes_mut().summary.floor = segment.head.whole;
-        } else if self.kept.is_empty() {
+        } else if self.recovered.is_empty() {
             // The earlier parts were evicted, and the remaining ones must still be skipped.
             self.chain.open = Some(OpenTransaction {
                 scn: prefix.scn.transaction(),
@@ -227,7 +229,7 @@ impl Recovery<'_> {
     /// Returns whether the catalog has every entry that the frame refers to. A machine crash can preserve
     /// frames and lose entries.
     fn knows(&self, transaction: &Transaction) -> bool {
-        let known = |id: weft_core::catalog::CatalogId| id.0 < self.catalog_entries;
+        let known = |id: weft_core::common::catalog::CatalogId| id.0 < self.catalog_entries;
         transaction.rows().is_none_or(|rows| {
             known(transaction.header.format) && rows.tables.iter().all(|t| known(t.version))
         })
@@ -238,33 +240,35 @@ impl Recovery<'_> {
         let mut cut_bytes = 0;
         if let Some(open) = self.chain.take_back() {
             // If its first part is gone, all that is left is within the open transaction.
-            let oldest = self.kept.first().map_or(0, |kept| kept.segment.head.number);
+            let oldest = self.recovered.first().map_or(0, |recovered| recovered.segment.head.number);
             let gone = FramePlace { segment: oldest, offset: DATA_AT };
             let first = open.first.filter(|first| oldest <= first.segment).unwrap_or(gone);
-            while let Some(kept) = self.kept.pop_if(|kept| kept.segment.head.number > first.segment) {
-                cut_bytes += kept.end - DATA_AT;
-                self.drop(kept.segment.head.number)?;
+            while let Some(recovered) =
+                self.recovered.pop_if(|recovered| recovered.segment.head.number > first.segment)
+            {
+                cut_bytes += recovered.end - DATA_AT;
+                self.drop(recovered.segment.head.number)?;
             }
-            if let Some(kept) = self.kept.last_mut() {
-                kept.end = first.offset;
+            if let Some(recovered) = self.recovered.last_mut() {
+                recovered.end = first.offset;
             }
         }
-        if let Some(kept) = self.kept.last_mut() {
+        if let Some(recovered) = self.recovered.last_mut() {
             // The segment will be appended to, which makes its index file stale.
-            remove_if_there(&kept.segment.index_path())?;
-            cut_bytes += wipe(kept)?;
-            let mut notes = kept.segment.notes_mut();
-            notes.summary.index.retain(|entry| entry.offset < kept.end);
-            if kept.end == DATA_AT {
+            remove_if_there(&recovered.segment.index_path())?;
+            cut_bytes += wipe(recovered)?;
+            let mut notes = recovered.segment.notes_mut();
+            notes.summary.index.retain(|entry| entry.offset < recovered.end);
+            if recovered.end == DATA_AT {
                 // The next frame starts a transaction, whatever the segment held before.
                 notes.summary.floor = self.chain.whole;
                 (self.chain.last_frame, self.chain.digest) =
-                    (kept.segment.head.last_frame, kept.segment.head.digest);
+                    (recovered.segment.head.last_frame, recovered.segment.head.digest);
             }
         }
         if self.chain.last_frame.is_none() {
             // No transaction was ever complete, so the history may still be given another start.
-            self.drop_kept()?;
+            self.drop_recovered()?;
         }
         Ok(cut_bytes)
     }
@@ -272,12 +276,12 @@ impl Recovery<'_> {
     /// Reads the newest segment frame by frame if it was only trusted so far, and returns whether it did. The
     /// segment that is being written cannot be evicted if damage is found later.
     fn read_newest_after_all(&mut self) -> io::Result<bool> {
-        let Some(newest) = self.kept.pop_if(|kept| kept.indexed) else { return Ok(false) };
+        let Some(newest) = self.recovered.pop_if(|recovered| recovered.indexed) else { return Ok(false) };
         let number = newest.segment.head.number;
-        let before = self.kept.last().map(|kept| kept.segment.notes().chain_at_end);
+        let before = self.recovered.last().map(|recovered| recovered.segment.notes().chain_at_end);
         self.chain = before.unwrap_or_default();
         match self.admit(number, None)? {
-            Admitted::Sound(kept) | Admitted::Torn(kept) => self.kept.push(kept),
+            Admitted::Sound(recovered) | Admitted::Torn(recovered) => self.recovered.push(recovered),
             Admitted::Refused => self.drop(number)?,
         }
         Ok(true)
@@ -293,11 +297,11 @@ impl Recovery<'_> {
         remove_if_there(&path)
     }
 
-    fn drop_kept(&mut self) -> io::Result<()> {
-        while let Some(kept) = self.kept.pop() {
-            self.drop(kept.segment.head.number)?;
+    fn drop_recovered(&mut self) -> io::Result<()> {
+        while let Some(recovered) = self.recovered.pop() {
+            self.drop(recovered.segment.head.number)?;
         }
-        self.chain = Chain::default();
+        self.chain = HistoryEnd::default();
         Ok(())
     }
 }
@@ -327,17 +331,17 @@ fn frame_at(file: &[u8], offset: u64) -> Option<Option<(FramePrefix, Transaction
 
 /// Zeros the bytes after the last frame, so that old frames cannot reappear after new ones. Returns how many
 /// bytes were overwritten. Most of a segment has never been written.
-fn wipe(kept: &mut RecoveredSegment) -> io::Result<u64> {
+fn wipe(recovered: &mut RecoveredSegment) -> io::Result<u64> {
     const ZEROS: [u8; 4096] = [0; 4096];
-    let tail = &kept.segment.exclusive()[kept.end as usize..];
+    let tail = &recovered.segment.exclusive()[recovered.end as usize..];
     // Compare whole pages first, which is much faster than single bytes.
     let is_zero = |page: &&[u8]| **page == ZEROS[..page.len()];
     let zeros: usize = tail.rchunks(ZEROS.len()).take_while(is_zero).map(<[u8]>::len).sum();
     let within = &tail[..tail.len() - zeros];
     let used = within.iter().rposition(|byte| *byte != 0).map_or(0, |last| last as u64 + 1);
     if used > 0 {
-        let file = OpenOptions::new().write(true).open(&kept.segment.path)?;
-        write_zeros(&file, kept.end, kept.end + used)?;
+        let file = OpenOptions::new().write(true).open(&recovered.segment.path)?;
+        write_zeros(&file, recovered.end, recovered.end + used)?;
     }
     Ok(used)
 }

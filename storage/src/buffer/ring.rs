@@ -8,13 +8,13 @@ use std::sync::{Arc, RwLock, RwLockReadGuard};
 use std::{fs, io};
 
 use weft_actors::ports::BufferError;
-use weft_core::buffer::frame;
-use weft_core::buffer::history::HistoryDigest;
-use weft_core::scn::Scn;
+use weft_core::capture::buffer::digest::HistoryDigest;
+use weft_core::capture::buffer::frame;
+use weft_core::common::scn::Scn;
 
 use super::layout::DATA_AT;
 use super::segment::Segment;
-use crate::data::trouble::Trouble;
+use crate::data::remedy::Remedy;
 
 /// What a buffer is opened with.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -119,15 +119,15 @@ impl Ring {
     }
 
     /// Returns the number of the oldest segment that is needed to read the retained frames.
-    fn kept_from(&self) -> u64 {
+    fn retained_from(&self) -> u64 {
         let after = *self.kept_after.read().expect("nothing panics while it holds the SCN");
         let Some(after) = after.filter(|after| Some(*after) < self.newest()) else { return u64::MAX };
         self.start(after).ok().flatten().map_or(0, |(segment, _)| segment.head.number)
     }
 
     /// Returns whether the retained full segments take at least half of the buffer.
-    pub fn is_mostly_kept(&self) -> bool {
-        let (from, all_bytes) = (self.kept_from(), self.file_bytes());
+    pub fn is_mostly_retained(&self) -> bool {
+        let (from, all_bytes) = (self.retained_from(), self.file_bytes());
         let segments = self.segments();
         let full = segments.iter().rev().skip(1).take_while(|segment| segment.head.number >= from);
         let kept_bytes: u64 = full.map(|segment| segment.head.file_bytes).sum();
@@ -142,7 +142,7 @@ impl Ring {
     /// Evicts the oldest segment if it is below `limit` and not retained, together with later ones that are
     /// useless without it. Returns whether any was evicted.
     pub fn reclaim_oldest(&self, limit: u64) -> bool {
-        let limit = limit.min(self.kept_from());
+        let limit = limit.min(self.retained_from());
         let oldest = self.segments().front().map(|segment| segment.head.number);
         oldest.is_some_and(|number| number < limit && self.drop_through(number, limit))
     }

@@ -10,9 +10,9 @@ use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use bytes::Bytes;
 use memmap2::{MmapOptions, MmapRaw};
-use weft_core::scn::Scn;
+use weft_core::common::scn::Scn;
 
-use super::chain::{Chain, Completed};
+use super::chain::{Completed, HistoryEnd};
 use super::layout::{DATA_AT, IndexEntry, SegmentHead, Summary};
 use crate::data::files::unfinished_name;
 
@@ -32,15 +32,15 @@ pub struct Segment {
     end: AtomicU64,
     /// Frames before this offset are known to be valid.
     verified: AtomicU64,
-    notes: RwLock<Notes>,
+    notes: RwLock<SegmentMetadata>,
 }
 
 /// The in-memory metadata of a segment's frames.
 #[derive(Debug, Clone, Default)]
-pub struct Notes {
+pub struct SegmentMetadata {
     pub summary: Summary,
     /// The end of the history at the segment's end. It is meaningful only once the segment is full.
-    pub chain_at_end: Chain,
+    pub chain_at_end: HistoryEnd,
 }
 
 /// The published end of a segment.
@@ -128,7 +128,7 @@ impl Segment {
             )
         })?;
         let map = MmapOptions::new().len(length).map_raw_read_only(file)?;
-        let notes = RwLock::new(Notes::default());
+        let notes = RwLock::new(SegmentMetadata::default());
         let (end, verified) = (AtomicU64::new(DATA_AT), AtomicU64::new(u64::MAX));
         Ok(Segment { head, path, map, end, verified, notes })
     }
@@ -190,11 +190,11 @@ impl Segment {
         let _ = self.verified.compare_exchange(from, to, Ordering::Relaxed, Ordering::Relaxed);
     }
 
-    pub fn notes(&self) -> RwLockReadGuard<'_, Notes> {
+    pub fn notes(&self) -> RwLockReadGuard<'_, SegmentMetadata> {
         self.notes.read().expect("nothing panics while it holds a segment's notes")
     }
 
-    pub fn notes_mut(&self) -> RwLockWriteGuard<'_, Notes> {
+    pub fn notes_mut(&self) -> RwLockWriteGuard<'_, SegmentMetadata> {
         self.notes.write().expect("nothing panics while it holds a segment's notes")
     }
 
@@ -323,7 +323,7 @@ fn with_need(error: io::Error, file_bytes: u64) -> io::Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::data::trouble::Trouble;
+    use crate::data::remedy::Remedy;
 
     #[test]
     fn a_segment_that_does_not_fit_says_how_much_it_needs() {

@@ -8,9 +8,9 @@ use std::fs::File;
 use std::io::{self, BufReader, Write};
 use std::path::Path;
 
+use super::disk_full::{FreeSpace, SpaceFreeingWriter};
 use super::files::replace_with;
 use super::records::{self, FileKind, RecordError, RecordReader};
-use super::room::{MakeRoom, RoomMakingWriter};
 
 /// A ledger checkpoint.
 pub const LEDGER: FileKind = FileKind { magic: *b"WEFTLEDG", version: 1 };
@@ -28,10 +28,10 @@ pub fn save(
     path: &Path,
     kind: FileKind,
     chunks: impl Iterator<Item = io::Result<Vec<u8>>>,
-    make_room: MakeRoom<'_>,
+    make_room: FreeSpace<'_>,
 ) -> io::Result<()> {
     replace_with(path, |file| {
-        let file = &mut RoomMakingWriter { file, make_room };
+        let file = &mut SpaceFreeingWriter { file, make_room };
         file.write_all(&kind.head())?;
         let mut count = 0_u64;
         for chunk in chunks {

@@ -7,8 +7,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use super::files::{remove_unfinished, write_atomically};
+use super::remedy::Remedy;
 use super::spill::SpillFile;
-use super::trouble::Trouble;
 
 /// It rises whenever a file in the directory gets a new format, so that older releases refuse the directory. They would
 /// treat such a file as damaged.
@@ -89,7 +89,7 @@ impl DataDir {
         let shown = || path.display().to_string();
         let not_writable = |cause| DataError::NotWritable { path: shown(), cause };
         fs::create_dir_all(path).map_err(not_writable)?;
-        if is_of_others(path).map_err(not_writable)? {
+        if belongs_to_others(path).map_err(not_writable)? {
             return Err(DataError::NotOurs { path: shown() });
         }
         let lock = lock_file(path).map_err(not_writable)?;
@@ -174,7 +174,7 @@ impl DataDir {
 
 /// Returns whether the directory holds something else, such as a user's home. Weft must not restrict its
 /// permissions or add files to it.
-fn is_of_others(path: &Path) -> io::Result<bool> {
+fn belongs_to_others(path: &Path) -> io::Result<bool> {
     let names = fs::read_dir(path)?.map(|entry| Ok(entry?.file_name()));
     let names: Vec<OsString> = names.collect::<io::Result<_>>()?;
     let is_ours = names.iter().any(|name| name == "identity" || name == "lock");

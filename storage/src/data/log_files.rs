@@ -9,7 +9,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use weft_core::binlog::log_file::{LogFile, LogFiles};
+use weft_core::capture::binlog::log_file::{LogFile, LogFiles};
 
 use super::files::write_atomically;
 use super::records::{self, FileKind, RecordReader};

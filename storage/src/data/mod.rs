@@ -18,14 +18,14 @@
 
 pub mod chunk_file;
 mod directory;
+pub mod disk_full;
 pub mod files;
 pub mod log_files;
 pub mod raft;
 pub mod records;
-pub mod room;
+pub mod remedy;
 pub mod spill;
 pub mod stamps;
-pub mod trouble;
 pub mod watermarks;
 
 pub use directory::{DataDir, DataError};

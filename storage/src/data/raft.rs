@@ -8,9 +8,9 @@ use std::sync::{PoisonError, RwLock};
 
 use redb::{Database, DatabaseError, Durability, ReadableDatabase, ReadableTable, TableDefinition};
 use weft_actors::ports::StoreError;
-use weft_actors::site::{BEGIN_LOG_ANEW, DiskChange, RaftDisk};
+use weft_actors::site::{DiskChange, RESET_LOG_ADVICE, RaftDisk};
 
-use super::trouble::Trouble;
+use super::remedy::Remedy;
 
 const VALUES: TableDefinition<&str, &[u8]> = TableDefinition::new("values");
 const ENTRIES: TableDefinition<u64, &[u8]> = TableDefinition::new("entries");
@@ -105,7 +105,7 @@ fn unusable(path: &str, cause: impl Into<redb::Error>) -> StoreError {
 }
 
 fn damaged(path: &str, cause: &str) -> StoreError {
-    let cause = format!("the file is damaged or is not a Raft log ({cause}); {BEGIN_LOG_ANEW}");
+    let cause = format!("the file is damaged or is not a Raft log ({cause}); {RESET_LOG_ADVICE}");
     StoreError { path: path.to_owned(), cause }
 }
 

@@ -16,8 +16,8 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use weft_core::scn::{SCN_BYTES, Scn};
-use weft_core::time::Micros;
+use weft_core::common::scn::{SCN_BYTES, Scn};
+use weft_core::common::time::Micros;
 
 use super::files::{sync_directory_of, unfinished_name};
 use super::records::{FileKind, HEAD_BYTES};
@@ -199,13 +199,13 @@ impl StampLog {
     ///
     /// # Errors
     /// Returns `Io` or `Damaged`.
-    pub fn rest(&self, before: Scn) -> Result<Option<Rest>, StampError> {
+    pub fn rest(&self, before: Scn) -> Result<Option<StampLogTail>, StampError> {
         let first = self.first_after(before)?;
         if first == 0 || 2 * first < self.count {
             return Ok(None);
         }
         let (log, path) = (self.file.try_clone()?, unfinished_name(&self.path));
-        Ok(Some(Rest { log, path, records: first..self.count, clears: self.clears }))
+        Ok(Some(StampLogTail { log, path, records: first..self.count, clears: self.clears }))
     }
 
     /// Replaces the log with the copy of its tail, plus the stamps that were appended since, and syncs it.
@@ -213,7 +213,7 @@ impl StampLog {
     ///
     /// # Errors
     /// Returns `Io`, and the log is then unchanged.
-    pub fn replace(&mut self, rest: &Rest, mut copy: File) -> Result<(), StampError> {
+    pub fn replace(&mut self, rest: &StampLogTail, mut copy: File) -> Result<(), StampError> {
         if self.clears != rest.clears {
             return Ok(fs::remove_file(&rest.path)?);
         }
@@ -248,7 +248,7 @@ impl StampLog {
 
 /// The newer part of a log, which survives when the log is trimmed.
 #[derive(Debug)]
-pub struct Rest {
+pub struct StampLogTail {
     log: File,
     /// Where the copy is written.
     path: PathBuf,
@@ -257,7 +257,7 @@ pub struct Rest {
     clears: u64,
 }
 
-impl Rest {
+impl StampLogTail {
     /// Copies the stamps to a new file, and syncs it.
     ///
     /// # Errors

@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 
 use rkyv::rancor::Error;
 use rkyv::util::AlignedVec;
-use weft_core::channel::recovery::legacy::PackedWatermark;
-use weft_core::channel::recovery::{StoredWatermark, WatermarkRecord};
-use weft_core::time::Micros;
+use weft_core::common::time::Micros;
+use weft_core::transport::channel::recovery::legacy::PackedWatermark;
+use weft_core::transport::channel::recovery::{StoredWatermark, WatermarkRecord};
 
 use super::files::write_atomically;
 use super::records::{self, FileKind, RecordReader};
@@ -112,9 +112,9 @@ fn archive_in(file: &[u8], kind: FileKind) -> Option<AlignedVec<16>> {
 
 #[cfg(test)]
 mod tests {
-    use weft_core::mark::Epoch;
-    use weft_core::mark::gtids::{GtidSeries, PulledGtid};
-    use weft_core::scn::Scn;
+    use weft_core::capture::mark::Epoch;
+    use weft_core::capture::mark::gtids::{GtidSeries, PulledGtid};
+    use weft_core::common::scn::Scn;
 
     use super::*;
 

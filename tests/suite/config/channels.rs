@@ -3,12 +3,12 @@
 
 use weft::config::{ConfigProblem, Deployment};
 use weft::copy::route::CopyRoute;
-use weft_core::ddl::DdlPolicy;
-use weft_core::filter::decide::ConflictRule;
-use weft_core::hold::fuse::FuseLimit;
-use weft_core::instance::InstanceId;
-use weft_core::link::message::Pull;
-use weft_core::tables::{TableFilter, TableName};
+use weft_core::apply::hold::delete_guard::DeleteGuardLimit;
+use weft_core::capture::ddl::DdlPolicy;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::tables::{TableFilter, TableName};
+use weft_core::transport::filter::decide::ConflictRule;
+use weft_core::transport::link::message::Pull;
 
 use super::{TWO_SITES, parse, refusal, with, with_channel};
 
@@ -67,7 +67,10 @@ fn a_file_from_before_keeps_its_statements_to_itself_and_new_keys_are_refused_wh
     assert_eq!(before.verify.map(|limits| (limits.load_percent, limits.every.as_secs())), Some((1, 604_800)));
     assert_eq!(orders("verify = 'off'").verify, None);
     let new = orders("ddl = 'replicate'\nfuse = { share = '5%' }\nverify = {}");
-    assert_eq!((new.ddl, new.fuse), (DdlPolicy::Replicate, Some(FuseLimit { percent: 5, rows: 10_000 })));
+    assert_eq!(
+        (new.ddl, new.fuse),
+        (DdlPolicy::Replicate, Some(DeleteGuardLimit { percent: 5, rows: 10_000 }))
+    );
     assert_eq!(new.verify.map(|limits| (limits.load_percent, limits.every.as_secs())), Some((3, 604_800)));
     let third = "ddl = 'replicate'\n[sites.gz.instances.main]\nurl = 'mysql://root@127.0.0.1:3313'\n[sites.gz.nodes.gz-1]\n\
                  peer = '127.0.0.1:7413'\nadmin = '127.0.0.1:7483'\ndata = 'gz'\n[channels.gz]\n\
@@ -203,7 +206,7 @@ fn a_migration_is_followed_to_every_instance_by_each_way_that_brings_other_table
             .replace("between = [\"sh.main\", \"bj.main\"]", "from = \"sh.main\"\nto = \"bj.main\"")
             .replace("\ntables ", "\nddl = \"replicate\"\ntables ");
         let deployment = parse(&text).expect("accepted");
-        let ways = deployment.ways_from(&deployment.channels["orders"], "sh.main").into_iter();
+        let ways = deployment.directions_from_origin(&deployment.channels["orders"], "sh.main").into_iter();
         Vec::from_iter(ways.map(|(channel, way)| format!("{} {}", channel.name, way.to)))
     };
     let one_way = |from: &str, table: &str| {

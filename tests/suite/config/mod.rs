@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use weft::config::raw::RawDeployment;
 use weft::config::{ByteSize, ConfigProblem, Deployment, Direction, difference, edit};
-use weft_core::delivery::Consistency;
-use weft_core::filter::decide::ConflictRule;
-use weft_core::instance::InstanceId;
+use weft_core::common::instance::InstanceId;
+use weft_core::transport::delivery::Consistency;
+use weft_core::transport::filter::decide::ConflictRule;
 
 pub const TWO_SITES: &str = include_str!("../../data/two-sites.toml");
 const FULL: &str = include_str!("../../data/full.toml");
@@ -69,7 +69,7 @@ fn the_two_sites_file_is_accepted_with_every_default() {
 #[test]
 fn the_full_file_is_accepted() {
     let deployment = parse(FULL).expect("accepted");
-    assert_eq!(deployment.node("sh-1").expect("there").called_at().to_string(), "10.1.0.11:7400");
+    assert_eq!(deployment.node("sh-1").expect("there").advertised_address().to_string(), "10.1.0.11:7400");
     let tls = deployment.security_files().expect("no variables").tls.expect("set");
     assert_eq!((tls.key.key.as_str(), tls.key.path.as_path()), ("tls.key", Path::new("dir/node.key")));
 }
@@ -94,7 +94,7 @@ fn a_node_that_listens_everywhere_says_where_others_call_it() {
     let deployment = parse(&secured("\"0.0.0.0:7412\"\nadvertise = \"bj.example:7412\"")).expect("accepted");
     let node = deployment.node("bj-1").expect("there");
     assert_eq!(
-        (node.peer.to_string(), node.called_at().to_string()),
+        (node.peer.to_string(), node.advertised_address().to_string()),
         ("0.0.0.0:7412".into(), "bj.example:7412".into())
     );
 }

@@ -39,11 +39,11 @@ The [quick start](quick-start.md) has a short example. [full.toml](../tests/data
 
 #[test]
 fn the_page_of_the_configuration_is_what_the_program_says() {
-    hold_page("docs/configuration.md", &page(), "the_page_of_the_configuration");
+    assert_page_is_current("docs/configuration.md", &page(), "the_page_of_the_configuration");
 }
 
 /// Fails if the file differs from `page`. The message says how to regenerate it by running `test`.
-pub fn hold_page(file: &str, page: &str, test: &str) {
+pub fn assert_page_is_current(file: &str, page: &str, test: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
     if std::env::var_os(WRITE).is_some() {
         std::fs::write(&path, page).expect("writable");

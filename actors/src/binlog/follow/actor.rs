@@ -11,16 +11,16 @@ use ractor::{Actor, ActorProcessingErr, ActorRef};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use weft_core::stop::{Reason, StopCode};
+use weft_core::common::stop::{Reason, StopCode};
 
 use super::args::FollowerArgs;
-use super::history::History;
+use super::history::FollowerStore;
 use super::session::{self, CopyProgress};
 use crate::binlog::checkpoint::Checkpoints;
 use crate::binlog::metrics::SourceGauges;
-use crate::binlog::stamps::keep_forgetting;
-use crate::pace::Backoff;
+use crate::binlog::stamp_cleanup::delete_old_stamps;
 use crate::task;
+use crate::timing::Backoff;
 
 /// A follower that has been disconnected for this long sends its readers to other nodes. If its disk fails,
 /// it does so at once.
@@ -55,11 +55,11 @@ impl Actor for Follower {
         args: Arc<FollowerArgs>,
     ) -> Result<FollowerState, ActorProcessingErr> {
         let capture = &args.capture;
-        capture.board.update(|status| (status.captures, status.running) = (false, false));
+        capture.status_cell.update(|status| (status.captures, status.running) = (false, false));
         let gauges = SourceGauges::new(&capture.instance);
         let mut tasks = JoinSet::new();
         task::spawn_in(&mut tasks, Checkpoints::of(capture).keep_writing(capture.checkpoint_interval));
-        task::spawn_in(&mut tasks, keep_forgetting(capture.clone()));
+        task::spawn_in(&mut tasks, delete_old_stamps(capture.clone()));
         let (copying, actor) = (args.clone(), myself.clone());
         task::spawn_in(&mut tasks, async move {
             let Err(_) = AssertUnwindSafe(copy_for_ever(&copying)).catch_unwind().await;
@@ -95,7 +95,7 @@ impl Actor for Follower {
         // A replicator may take over the buffer and the ledger at once. It also writes the next checkpoint.
         state.tasks.shutdown().await;
         state.args.capture.ledger.idle().await;
-        state.args.capture.board.update(|status| status.running = false);
+        state.args.capture.status_cell.update(|status| status.running = false);
         Ok(())
     }
 }
@@ -105,7 +105,7 @@ async fn copy_for_ever(args: &Arc<FollowerArgs>) -> Infallible {
     let mut backoff = Backoff::default();
     let mut good_at = Instant::now();
     // The leader needs this node's position to choose the next serving node, even while no node serves.
-    if let Err(error) = History::open(&args.capture).await {
+    if let Err(error) = FollowerStore::open(&args.capture).await {
         tell(args, error.reason(), good_at);
     }
     let mut progress = CopyProgress::default();
@@ -131,9 +131,9 @@ async fn copy_for_ever(args: &Arc<FollowerArgs>) -> Infallible {
         };
         let (instance, code) = (&args.capture.instance, error.reason().code.as_str());
         tracing::warn!(instance, address, code, %error, "copying from the serving node will be retried");
-        args.capture.board.update(|status| status.fails_here = fails_here);
+        args.capture.status_cell.update(|status| status.fails_here = fails_here);
         tell(args, error.reason(), good_at);
-        progress.spoilt |= error.spoils_copy();
+        progress.is_unusable |= error.needs_new_copy();
         tokio::select! {
             () = tokio::time::sleep(backoff.next(rand::random())) => {}
             () = changed(&mut master) => backoff.reset(),
@@ -149,10 +149,10 @@ async fn changed(master: &mut watch::Receiver<Option<String>>) {
 }
 
 fn tell(args: &FollowerArgs, reason: Reason, good_at: Instant) {
-    args.capture.board.update(|status| {
+    args.capture.status_cell.update(|status| {
         (status.running, status.reason) = (false, Some(reason.clone()));
         if status.fails_here || good_at.elapsed() >= STALE_AFTER {
-            status.standstill = Some(reason.context("this node cannot copy changes from the serving node"));
+            status.stop_reason = Some(reason.context("this node cannot copy changes from the serving node"));
         }
     });
 }

@@ -3,22 +3,22 @@
 
 use std::sync::Arc;
 
-use weft_core::binlog::log_file::LogFiles;
-use weft_core::buffer::frame;
-use weft_core::buffer::history::HistoryDigest;
-use weft_core::catalog::CatalogEntry;
-use weft_core::channel::recovery::WatermarkRecord;
-use weft_core::link::follow::{FollowedPosition, FollowerHistory};
-use weft_core::scn::Scn;
-use weft_core::stamp;
-use weft_core::stop::{Reason, StopCode};
-use weft_core::time::Micros;
-use weft_core::transaction::{Body, Transaction};
+use weft_core::capture::binlog::log_file::LogFiles;
+use weft_core::capture::buffer::digest::HistoryDigest;
+use weft_core::capture::buffer::frame;
+use weft_core::capture::stamp;
+use weft_core::common::catalog::CatalogEntry;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{Body, Transaction};
+use weft_core::transport::channel::recovery::WatermarkRecord;
+use weft_core::transport::link::follow::{FollowedPosition, FollowerHistory};
 
-use crate::binlog::args::{Reached, ReplicatorArgs};
+use crate::binlog::args::{CapturePosition, ReplicatorArgs};
 use crate::binlog::error::CaptureError;
-use crate::binlog::replace::{HistoryCopy, add_entries, keep_stamps};
-use crate::binlog::restore::{Restored, restore_ledger};
+use crate::binlog::replace_history::{HistoryCopy, add_entries, keep_stamps};
+use crate::binlog::restore::{RestoreOutcome, restore_ledger};
 use crate::binlog::status::clock_skew_us;
 use crate::ports::{FrameReader, WatermarkStore};
 
@@ -28,31 +28,31 @@ const FRAMES_PER_TURN: u32 = 16;
 const SWEPT: usize = 8;
 
 /// A follower's event buffer and ledger of one instance.
-pub(super) struct History {
+pub(super) struct FollowerStore {
     args: Arc<ReplicatorArgs>,
     /// Reads the frames that are not in the ledger yet. It is `None` if the buffer was empty when it was
     /// opened.
     reader: Option<Box<dyn FrameReader>>,
 }
 
-impl History {
+impl FollowerStore {
     /// Restores the ledger, and returns a description of the stored history for the serving node.
     pub async fn open(
         args: &Arc<ReplicatorArgs>,
-    ) -> Result<(History, Option<FollowerHistory>), CaptureError> {
+    ) -> Result<(FollowerStore, Option<FollowerHistory>), CaptureError> {
         let this = args.clone();
         let held = args.ledger.blocking(move || open(&this)).await??;
         let reader = match held {
             Some(FollowerHistory { scn, .. }) => Some(args.buffer.reader(scn)?),
             None => None,
         };
-        Ok((History { args: args.clone(), reader }, held))
+        Ok((FollowerStore { args: args.clone(), reader }, held))
     }
 
     /// Opens a history that cannot be continued. It stays on disk until the serving node has sent a complete
     /// replacement.
-    pub fn spoilt(args: &Arc<ReplicatorArgs>) -> History {
-        History { args: args.clone(), reader: None }
+    pub fn is_unusable(args: &Arc<ReplicatorArgs>) -> FollowerStore {
+        FollowerStore { args: args.clone(), reader: None }
     }
 
     /// Appends the next frame from the serving node.
@@ -118,12 +118,12 @@ impl History {
     }
 
     /// Handles the serving node's periodic report of its position.
-    pub async fn stand(
+    pub async fn handle_position(
         &mut self,
         standing: FollowedPosition,
         watermarks: &Arc<dyn WatermarkStore>,
     ) -> Result<(), CaptureError> {
-        let FollowedPosition { scn, gtids, server_id, file, horizon, standstill, legacy_watermarks, .. } =
+        let FollowedPosition { scn, gtids, server_id, file, horizon, stop_reason, legacy_watermarks, .. } =
             standing;
         self.save_watermarks(legacy_watermarks.into_iter().map(WatermarkRecord::from).collect(), watermarks)
             .await?;
@@ -134,7 +134,7 @@ impl History {
             let gtids = gtids
                 .parse()
                 .map_err(|error| CaptureError::damaged("the serving node's GTID position", error))?;
-            args.reached.update(|reached| *reached = Reached { scn, gtids });
+            args.reached.update(|reached| *reached = CapturePosition { scn, gtids });
         }
         args.ledger.write(|ledger| {
             ledger.follow_horizon(horizon, args.conflict_window.as_micros() as u64);
@@ -143,10 +143,10 @@ impl History {
             }
         });
         let gtid = args.reached.get().gtids.to_string();
-        let standstill = standstill.map(|line| Reason::from_tagged(&line, StopCode::Other));
-        args.board.update(|status| {
-            (status.running, status.reason, status.fails_here) = (true, standstill.clone(), false);
-            (status.standstill, status.lacks_history) = (standstill, false);
+        let stop_reason = stop_reason.map(|line| Reason::from_tagged(&line, StopCode::Other));
+        args.status_cell.update(|status| {
+            (status.running, status.reason, status.fails_here) = (true, stop_reason.clone(), false);
+            (status.stop_reason, status.lacks_history) = (stop_reason, false);
             status.scn = args.buffer.newest();
             (status.server_id, status.file, status.gtid) = (server_id, file, gtid);
         });
@@ -160,9 +160,9 @@ impl History {
             "this node is replacing its history with a new copy. Another node of the site serves the \
              instance",
         ));
-        self.args.board.update(|status| {
+        self.args.status_cell.update(|status| {
             (status.running, status.is_superseded) = (false, true);
-            (status.reason, status.standstill) = (reason.clone(), reason);
+            (status.reason, status.stop_reason) = (reason.clone(), reason);
         });
     }
 
@@ -171,14 +171,14 @@ impl History {
         self.reader = None;
         let args = self.args.clone();
         self.args.ledger.blocking(move || copy.replace(&args)).await??;
-        self.args.board.update(|status| status.is_superseded = false);
+        self.args.status_cell.update(|status| status.is_superseded = false);
         tell_readers(&self.args);
         Ok(())
     }
 }
 
 fn open(args: &ReplicatorArgs) -> Result<Option<FollowerHistory>, CaptureError> {
-    if let Restored::Lacking { .. } = restore_ledger(args)? {
+    if let RestoreOutcome::Lacking { .. } = restore_ledger(args)? {
         tracing::warn!(
             instance = args.instance,
             "this node has lost its row versions, and copies them from the serving node"
@@ -202,7 +202,7 @@ fn note_heartbeat(args: &ReplicatorArgs, transaction: &Transaction) {
     if let Body::Heartbeat { written } = transaction.header.body {
         let read = args.clock.now();
         let skew_us = clock_skew_us(written, transaction.header.commit_time);
-        args.board.update(|status| {
+        args.status_cell.update(|status| {
             (status.heartbeat, status.clock_skew_us) = (Some((written, read)), skew_us);
         });
     }

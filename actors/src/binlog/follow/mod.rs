@@ -8,7 +8,7 @@
 //!
 //! [`ReplicatorArgs::reached`](super::args::ReplicatorArgs::reached) is the position from which a replicator
 //! on this node would resume. The node that is furthest ahead has the least to read again.
-//! [`Scn::ZERO`](weft_core::scn::Scn::ZERO) means that the node has nothing, and would read the whole history
+//! [`Scn::ZERO`](weft_core::common::scn::Scn::ZERO) means that the node has nothing, and would read the whole history
 //! again.
 
 pub mod actor;

@@ -7,20 +7,20 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::time::{Instant, sleep_until};
-use weft_core::buffer::frame::{self, FrameError};
-use weft_core::ledger::checkpoint::CheckpointError;
-use weft_core::link::credit::Window;
-use weft_core::link::follow::{Follow, FollowerHistory, ToFollower};
-use weft_core::link::message::{FromClient, FromServer, Hello, PROTOCOL, Purpose};
-use weft_core::stop::{Reason, StopCode};
+use weft_core::capture::buffer::frame::{self, FrameError};
+use weft_core::capture::ledger::checkpoint::CheckpointError;
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::transport::link::credit::Window;
+use weft_core::transport::link::follow::{Follow, FollowerHistory, ToFollower};
+use weft_core::transport::link::message::{FromClient, FromServer, Hello, PROTOCOL, Purpose};
 
 use super::args::FollowerArgs;
-use super::history::History;
+use super::history::FollowerStore;
 use crate::binlog::error::CaptureError;
-use crate::binlog::replace::HistoryCopy;
-use crate::pace::DEAD_AFTER;
-use crate::pace::KEEPALIVE;
+use crate::binlog::replace_history::HistoryCopy;
 use crate::ports::{BufferError, PeerError, PeerStream};
+use crate::timing::DEAD_AFTER;
+use crate::timing::KEEPALIVE;
 
 /// Why a connection ended or could not be opened. The follower reconnects after every error.
 #[derive(Debug, thiserror::Error)]
@@ -62,7 +62,7 @@ impl FollowError {
     }
 
     /// Whether the stored history cannot be continued, so that the follower needs a complete new copy.
-    pub fn spoils_copy(&self) -> bool {
+    pub fn needs_new_copy(&self) -> bool {
         match self {
             FollowError::Kept(CaptureError::Buffer(error)) => !matches!(error, BufferError::Write { .. }),
             FollowError::Kept(CaptureError::Stopped(_)) => true,
@@ -77,7 +77,7 @@ pub(super) struct CopyProgress {
     /// The connection reached the stage in which frames are sent.
     pub proven: bool,
     /// The stored history does not match the serving node's, so the follower needs a complete new copy.
-    pub spoilt: bool,
+    pub is_unusable: bool,
 }
 
 /// Follows the serving node at `address` until the connection ends.
@@ -86,9 +86,9 @@ pub(super) async fn follow(
     address: &str,
     progress: &mut CopyProgress,
 ) -> Result<Infallible, FollowError> {
-    let (history, held) = match progress.spoilt {
-        true => (History::spoilt(&args.capture), None),
-        false => History::open(&args.capture).await?,
+    let (history, held) = match progress.is_unusable {
+        true => (FollowerStore::is_unusable(&args.capture), None),
+        false => FollowerStore::open(&args.capture).await?,
     };
     let mut window = Window::new(args.window_bytes);
     let stream = args.peers.connect(address.to_owned(), hello(args, held, window.connect())).await?;
@@ -98,7 +98,8 @@ pub(super) async fn follow(
         let message = session.line.receive().await?;
         session.take(message).await?;
         let follows = matches!(session.stage, FollowStage::Following);
-        (progress.proven, progress.spoilt) = (progress.proven | follows, progress.spoilt & !follows);
+        (progress.proven, progress.is_unusable) =
+            (progress.proven | follows, progress.is_unusable & !follows);
     }
 }
 
@@ -125,7 +126,7 @@ enum FollowStage {
 struct FollowSession<'a> {
     args: &'a FollowerArgs,
     line: FollowConnection,
-    history: History,
+    history: FollowerStore,
     stage: FollowStage,
 }
 
@@ -163,9 +164,9 @@ impl FollowSession<'_> {
             (ToFollower::NotYet, FollowStage::Asked) => {
                 let reason = StopCode::NodeNotReady
                     .because("the serving node has not yet captured as far as this node");
-                self.args.capture.board.update(|status| status.reason = Some(reason));
+                self.args.capture.status_cell.update(|status| status.reason = Some(reason));
             }
-            (ToFollower::GoesOn, FollowStage::Asked) => self.stage = FollowStage::Following,
+            (ToFollower::Continues, FollowStage::Asked) => self.stage = FollowStage::Following,
             (begins @ ToFollower::Begins { .. }, FollowStage::Asked) => {
                 tracing::info!(
                     instance = self.args.capture.instance,
@@ -181,8 +182,8 @@ impl FollowSession<'_> {
             (ToFollower::Watermarks(records), FollowStage::Following) => {
                 self.line.meanwhile(self.history.save_watermarks(records, &self.args.watermarks)).await??;
             }
-            (ToFollower::Standing(standing), FollowStage::Following) => {
-                self.line.meanwhile(self.history.stand(standing, &self.args.watermarks)).await??;
+            (ToFollower::Position(standing), FollowStage::Following) => {
+                self.line.meanwhile(self.history.handle_position(standing, &self.args.watermarks)).await??;
             }
             _ => return Err(FollowError::Protocol("it has data for another stage of the copy")),
         }

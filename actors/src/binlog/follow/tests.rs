@@ -7,17 +7,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use weft_core::buffer::frame;
-use weft_core::buffer::history::HistoryDigest;
-use weft_core::channel::recovery::StoredWatermark;
-use weft_core::key_hash::KeyHash;
-use weft_core::ledger::LedgerView;
-use weft_core::mark::Epoch;
-use weft_core::mark::gtids::{GtidSeries, PulledGtid};
-use weft_core::scn::Scn;
-use weft_core::stop::StopCode;
-use weft_core::time::Micros;
-use weft_core::version::Version;
+use weft_core::capture::buffer::digest::HistoryDigest;
+use weft_core::capture::buffer::frame;
+use weft_core::capture::ledger::LedgerView;
+use weft_core::capture::mark::Epoch;
+use weft_core::capture::mark::gtids::{GtidSeries, PulledGtid};
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::StopCode;
+use weft_core::common::time::Micros;
+use weft_core::common::version::Version;
+use weft_core::transport::channel::recovery::StoredWatermark;
 
 use crate::binlog::checkpoint::Checkpoints;
 use crate::ports::{CaptureStore, FrameRef, WatermarkStore};
@@ -168,14 +168,14 @@ async fn a_follower_that_has_lost_versions_takes_those_of_its_master() {
 async fn a_follower_that_waits_for_a_master_which_stands_still_tells_its_readers_why() {
     let (site, a, mut b) = (Arc::new(SitePipes::default()), node("a"), node("b"));
     let purged = StopCode::BinlogPurged.because("it is purged");
-    a.args.board.update(|status| (status.captures, status.standstill) = (true, Some(purged.clone())));
+    a.args.status_cell.update(|status| (status.captures, status.stop_reason) = (true, Some(purged.clone())));
     a.listen(&site, []);
     b.follow(&site, "a").await;
     tokio::time::sleep(Duration::from_secs(15)).await;
-    let standstill = b.args.board.get().standstill;
+    let stop_reason = b.args.status_cell.get().stop_reason;
     assert!(
-        standstill.as_ref().is_some_and(|why| why.code == purged.code && why.text.ends_with(&purged.text)),
-        "{standstill:?}"
+        stop_reason.as_ref().is_some_and(|why| why.code == purged.code && why.text.ends_with(&purged.text)),
+        "{stop_reason:?}"
     );
 }
 
@@ -196,13 +196,13 @@ async fn a_follower_whose_disk_is_full_sends_its_readers_elsewhere_until_it_has_
     a.store.save_log_files(&files).expect("it has room");
     for _ in 0..20 {
         tokio::time::sleep(Duration::from_secs(1)).await;
-        let status = b.args.board.get();
-        assert!(status.fails_here && status.standstill.is_some(), "{status:?}");
+        let status = b.args.status_cell.get();
+        assert!(status.fails_here && status.stop_reason.is_some(), "{status:?}");
     }
     b.store.fill(false);
     tokio::time::sleep(Duration::from_secs(30)).await;
-    let status = b.args.board.get();
-    assert!(!status.fails_here && status.standstill.is_none(), "{status:?}");
+    let status = b.args.status_cell.get();
+    assert!(!status.fails_here && status.stop_reason.is_none(), "{status:?}");
 }
 
 /// The follower once got versions without their frame. It then captured that transaction itself, and gave its
@@ -262,7 +262,7 @@ async fn a_follower_from_before_an_instance_began_anew_begins_anew_too() {
     assert_eq!(b.store.resets(), 0, "the master may only be late");
     // The serving node has captured a heartbeat that is newer than anything the follower can have.
     let heartbeat = Micros::from_secs(1020);
-    a.args.board.update(|status| status.heartbeat = Some((heartbeat, heartbeat)));
+    a.args.status_cell.update(|status| status.heartbeat = Some((heartbeat, heartbeat)));
     b.reaches(scn(20)).await;
     check(&b, &undisturbed(&log[..20]));
 }
@@ -281,10 +281,10 @@ async fn a_copy_that_does_not_fit_any_more_stays_until_there_is_a_better_one() {
     b.args.buffer.add_catalog(table_entry(next, "shop", "stray")).expect("the next id");
     // The next table is new, and its entry does not fit. Then the master does not answer for a while.
     capture(&a.args, &log[..20]);
-    a.args.board.update(|status| status.captures = false);
+    a.args.status_cell.update(|status| status.captures = false);
     tokio::time::sleep(Duration::from_secs(20)).await;
     assert!(b.args.buffer.newest() >= Some(scn(17)) && b.store.resets() == 1);
-    a.args.board.update(|status| status.captures = true);
+    a.args.status_cell.update(|status| status.captures = true);
     capture(&a.args, &log);
     b.reaches(scn(60)).await;
     check(&b, &undisturbed(&log));
@@ -309,8 +309,8 @@ async fn a_copy_that_was_not_finished_leaves_the_old_one_to_go_on_with() {
     for _ in 0..1000 {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    let status = b.args.board.get();
-    assert!(status.is_superseded && status.standstill.is_some(), "{status:?}");
+    let status = b.args.status_cell.get();
+    assert!(status.is_superseded && status.stop_reason.is_some(), "{status:?}");
     assert_eq!((b.args.buffer.newest(), b.args.ledger.read().scn()), (Some(scn(20)), scn(20)));
     b.stop().await;
     let mut b = SiteNode::start("b", Arc::new(buffer), store);

@@ -1,11 +1,11 @@
-//! Keeps the catalog's [note of cascading keys](weft_core::feed::cascades) up to date for the feeds of an instance.
+//! Keeps the catalog's [note of cascading keys](weft_core::outputs::feed::cascades) up to date for the feeds of an instance.
 
-use weft_core::binlog::classify::{Statement, classify};
-use weft_core::cascade::CascadeGraph;
-use weft_core::catalog::CatalogItem;
-use weft_core::feed::cascades::note;
-use weft_core::scn::Scn;
-use weft_core::tables::NameCase;
+use weft_core::capture::binlog::classify::{Statement, classify};
+use weft_core::common::catalog::CatalogItem;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::NameCase;
+use weft_core::outputs::feed::cascades::note;
+use weft_core::transport::cascade::CascadeGraph;
 
 use crate::binlog::args::ReplicatorArgs;
 

@@ -3,17 +3,17 @@
 
 use futures::future::BoxFuture;
 use ractor::{ActorRef, RpcReplyPort};
-use weft_core::channel::repeat_doubt::RepeatDecision;
-use weft_core::ddl::settlement::Settlement;
-use weft_core::ddl::statement::SchemaChange;
-use weft_core::hold::waiting::skipped_with;
-use weft_core::scn::Scn;
-use weft_core::stop::StopKind;
+use weft_core::apply::hold::release::skipped_with;
+use weft_core::capture::ddl::settlement::Settlement;
+use weft_core::capture::ddl::statement::SchemaChange;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::StopKind;
+use weft_core::transport::channel::repeat_doubt::RepeatDecision;
 
-use super::gate::aftermath;
-use super::{DirectionState, Life};
-use crate::caught::caught;
+use super::gate::follow_up;
+use super::{DirectionState, RunState};
 use crate::direction::message::{Command, DirectionMessage};
+use crate::panics::catch_panic;
 use crate::ports::{Target, TargetError};
 use crate::task;
 
@@ -34,7 +34,7 @@ impl DirectionState {
                         .send(Err("the direction has held tables. Resolve them first (see weft held list)"
                             .to_owned()));
             }
-            Command::WayOut(number, way) => self.take_way_out((number, way), reply),
+            Command::WayOut(number, way) => self.release_hold((number, way), reply),
             Command::RunUntil(scn) => drop(reply.send(self.run_until(myself, scn))),
             Command::Pause => {
                 self.pause();
@@ -79,19 +79,21 @@ impl DirectionState {
     /// any other node.
     fn run_until(&mut self, myself: &ActorRef<DirectionMessage>, before: Scn) -> Result<(), String> {
         self.pause();
-        if let Some(watermark) = self.args.board.get().watermark.filter(|watermark| *watermark >= before) {
+        if let Some(watermark) =
+            self.args.status_cell.get().watermark.filter(|watermark| *watermark >= before)
+        {
             return Err(format!(
                 "the direction is paused, but has already applied everything up to SCN {watermark}"
             ));
         }
         self.before = Some((before, false));
-        self.begin_anew(myself);
+        self.restart(myself);
         Ok(())
     }
 
     fn pause(&mut self) {
         (self.paused, self.before) = (true, None);
-        if let Life::Running(run) = &mut self.life {
+        if let RunState::Running(run) = &mut self.run_state {
             run.hold();
         }
     }
@@ -106,7 +108,7 @@ impl DirectionState {
     }
 
     /// Applies a pause or resume from the site's shared state that this actor was not notified of.
-    pub(super) fn heed_site(&mut self, myself: &ActorRef<DirectionMessage>) {
+    pub(super) fn follow_site_pause(&mut self, myself: &ActorRef<DirectionMessage>) {
         let paused = *self.args.paused.borrow();
         if paused && !self.paused {
             self.pause();
@@ -148,7 +150,7 @@ impl DirectionState {
         task::spawn(async move {
             let skipping = async {
                 if let Some((scn, ddl)) = statement {
-                    aftermath::store(&args, (scn, &SchemaChange::read(ddl)), how).await?;
+                    follow_up::store(&args, (scn, &SchemaChange::read(ddl)), how).await?;
                 }
                 args.target.record_skip(scn, &what).await
             };
@@ -197,7 +199,7 @@ impl DirectionState {
     }
 
     pub(super) fn drain(&mut self, reply: RpcReplyPort<()>) {
-        if let Life::Running(run) = &mut self.life {
+        if let RunState::Running(run) = &mut self.run_state {
             run.hold();
         }
         self.leaving = true;
@@ -208,7 +210,7 @@ impl DirectionState {
 /// Runs a command and returns the reply for the operator. A panic is caught, so that the direction always
 /// restarts.
 async fn answer(done: impl Future<Output = Result<(), TargetError>>) -> Result<(), String> {
-    match caught(done).await {
+    match catch_panic(done).await {
         Ok(done) => done.map_err(|error| error.to_string()),
         Err(panicked) => {
             Err(format!("the command failed on the direction's node: {panicked}. Please report this bug"))

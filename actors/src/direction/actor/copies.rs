@@ -3,12 +3,12 @@
 
 use ractor::RpcReplyPort;
 use tokio::sync::oneshot;
-use weft_core::copy::chunk::ChunkSize;
-use weft_core::copy::reload::Reload;
-use weft_core::delivery::ChunkId;
-use weft_core::tables::TableName;
+use weft_core::apply::copy::chunk::ChunkSize;
+use weft_core::apply::copy::reload::Reload;
+use weft_core::common::tables::TableName;
+use weft_core::transport::delivery::ChunkId;
 
-use super::{DirectionState, Life};
+use super::{DirectionState, RunState};
 use crate::direction::chunks::ChunkOutcome;
 use crate::direction::message::Incarnation;
 use crate::direction::reloads::ReloadPort;
@@ -19,14 +19,14 @@ impl DirectionState {
         table: TableName,
         reply: RpcReplyPort<(Incarnation, ChunkId, oneshot::Receiver<ChunkOutcome>)>,
     ) {
-        if let (Life::Running(run), None) = (&mut self.life, self.lines.owner(&table)) {
+        if let (RunState::Running(run), None) = (&mut self.run_state, self.lines.owner(&table)) {
             let (id, outcome) = run.chunks.open(table);
             let _ = reply.send((self.incarnation, id, outcome));
         }
     }
 
     pub(super) fn open_reload(&mut self, table: TableName, size: ChunkSize, reply: RpcReplyPort<ReloadPort>) {
-        if let (Life::Running(run), None) = (&mut self.life, self.lines.owner(&table)) {
+        if let (RunState::Running(run), None) = (&mut self.run_state, self.lines.owner(&table)) {
             let into = self.args.at_target(&table);
             let _ = reply.send(run.chunks.reloads.open(Reload::new(table, into, size)));
         }

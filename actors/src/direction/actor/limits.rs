@@ -3,30 +3,31 @@
 
 use std::time::Duration;
 
-use super::{DirectionState, Life};
+use super::{DirectionState, RunState};
 
 impl DirectionState {
     /// How far behind its source the direction stays, in microseconds. The delay is off during a copy, and while the
     /// direction runs up to a point that an operator has named.
     pub(super) fn delay_us(&self) -> u64 {
         let delay = self.args.holding.as_ref().map_or(Duration::ZERO, |holding| holding.delay);
-        let is_off = delay.is_zero() || self.before.is_some() || self.args.copy.standing.get().is_some();
+        let is_off =
+            delay.is_zero() || self.before.is_some() || self.args.copy.current_status.get().is_some();
         if is_off { 0 } else { delay.as_micros() as u64 }
     }
 
     pub(super) fn limit_intake(&mut self) {
         let delay_us = self.delay_us();
-        let Life::Running(run) = &mut self.life else { return };
+        let RunState::Running(run) = &mut self.run_state else { return };
         (run.intake.before, run.intake.delay_us) = (self.before.map(|(scn, _)| scn), delay_us);
-        let Some(side) = self.args.side() else {
-            run.intake.until = self.sides.joins_at();
+        let Some(held_queue) = self.args.held_queue() else {
+            run.intake.until = self.held_actors.joins_at();
             return;
         };
         // The bound is read first, because the main queue lowers the limit before it raises the bound.
-        let bound = side.bound.get();
-        let limit = side.limit.get();
+        let bound = held_queue.bound.get();
+        let limit = held_queue.limit.get();
         // A transaction that has started is always finished.
         let until = limit.until.map_or(bound, |until| until.max(run.intake.admitted()).min(bound));
-        (run.intake.until, run.intake.bookkeeping_until) = (Some(until), limit.bookkeeping_until);
+        (run.intake.until, run.intake.migration_tables_until) = (Some(until), limit.migration_tables_until);
     }
 }

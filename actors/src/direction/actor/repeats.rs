@@ -7,13 +7,13 @@
 use std::time::Duration;
 
 use ractor::ActorRef;
-use weft_core::channel::repeat_doubt::{RepeatDecision, RepeatDoubt};
-use weft_core::hold::waiting::{Hold, HoldKind};
-use weft_core::scn::Scn;
-use weft_core::stop::{Stop, StopCode, StopKind};
+use weft_core::apply::hold::release::{Hold, HoldKind};
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::{Stop, StopCode, StopKind};
+use weft_core::transport::channel::repeat_doubt::{RepeatDecision, RepeatDoubt};
 
-use super::{DirectionState, Life};
-use crate::direction::holding::Finding;
+use super::{DirectionState, RunState};
+use crate::direction::holding::GateOutcome;
 use crate::direction::message::DirectionMessage;
 
 #[derive(Default)]
@@ -32,15 +32,15 @@ impl RepeatQuestions {
 impl DirectionState {
     /// Stops the main queue, or holds the tables of a held-table queue, if the next change is in doubt.
     pub(super) fn look_at_repeat(&mut self, myself: &ActorRef<DirectionMessage>) {
-        let Life::Running(run) = &self.life else { return };
+        let RunState::Running(run) = &self.run_state else { return };
         let Some((first, doubt)) = run.undecided_repeat().cloned() else { return };
         let (args, scn) = (self.args.clone(), first.scn.transaction());
         let (channel, target) = (&args.channel, &args.target_name);
         let why = StopCode::MergeInDoubt.because(doubt.explain(&first, &args.source, target));
         self.repeats.open = Some((scn, doubt));
-        if args.side().is_some() {
+        if args.held_queue().is_some() {
             let hold = Hold { scn, kind: HoldKind::InDoubt, why, statement: None, rows: None };
-            return self.found(myself, Finding::Waits(hold, Vec::new()), Duration::ZERO);
+            return self.found(myself, GateOutcome::Waits(hold, Vec::new()), Duration::ZERO);
         }
         let reason = why.and(format!(
             "If {target} already has these changes, which is the usual case, run `weft channel skip {channel} --to \
@@ -62,7 +62,7 @@ impl DirectionState {
         let direction = self.args.direction();
         tracing::warn!(direction, %scn, ?decision, "an operator has decided about changes that may be repeats");
         self.repeats.decided.push((doubt, decision));
-        self.begin_anew(myself);
+        self.restart(myself);
         Ok(())
     }
 }

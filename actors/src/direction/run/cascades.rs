@@ -1,4 +1,4 @@
-//! Loads and watches the target's [cascading foreign keys](weft_core::cascade) for one incarnation of a
+//! Loads and watches the target's [cascading foreign keys](weft_core::transport::cascade) for one incarnation of a
 //! queue. An incarnation orders its changes by a fixed set of keys, so it restarts when the target's keys
 //! change.
 
@@ -8,14 +8,14 @@ use std::time::Duration;
 use ractor::ActorRef;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
-use weft_core::hold::fuse::CascadeFuse;
-use weft_core::hold::line::{LineOrder, SideLines, Stretch};
+use weft_core::apply::hold::delete_guard::CascadeDeleteGuard;
+use weft_core::apply::hold::queue::{ChangeRange, HeldQueues, QueueOrder};
 
-use crate::board::Board;
+use crate::applier::cascades::{CascadeGuard, QueueCascades};
 use crate::direction::args::DirectionArgs;
 use crate::direction::message::{DirectionMessage, Incarnation};
 use crate::ports::Target;
-use crate::sink::cascades::{CascadeGuard, LineCascades};
+use crate::shared_cell::SharedCell;
 use crate::task;
 
 const LOOK_EVERY: Duration = Duration::from_secs(60);
@@ -25,21 +25,24 @@ const UPGRADE_LOOK_EVERY: Duration = Duration::from_millis(200);
 const REST_TIMES: u32 = 200;
 
 /// The cascades for a new incarnation, as the recovery has just found them.
-pub(super) fn of_life(args: &DirectionArgs, lines: &SideLines) -> LineCascades {
+pub(super) fn of_incarnation(args: &DirectionArgs, lines: &HeldQueues) -> QueueCascades {
     let graph = args.target.cascades();
     let guard = args.holding.as_ref().filter(|_| !graph.is_empty()).and_then(|holding| {
-        let orders =
-            args.side().and_then(|side| lines.get(side.id)).into_iter().flat_map(|line| &line.orders);
+        let orders = args
+            .held_queue()
+            .and_then(|held_queue| lines.get(held_queue.id))
+            .into_iter()
+            .flat_map(|line| &line.orders);
         let decided = orders.filter_map(|order| match order {
-            LineOrder::PassDeletes(of) | LineOrder::SkipDeletes(of) => {
-                Some(Stretch { table: args.at_target(&of.table), ..of.clone() })
+            QueueOrder::PassDeletes(of) | QueueOrder::SkipDeletes(of) => {
+                Some(ChangeRange { table: args.at_target(&of.table), ..of.clone() })
             }
             _ => None,
         });
-        let fuse = Board::new(CascadeFuse::new(holding.fuse?, decided.collect()));
+        let fuse = SharedCell::new(CascadeDeleteGuard::new(holding.fuse?, decided.collect()));
         Some(CascadeGuard { fuse, target: holding.target.clone() })
     });
-    LineCascades { graph, guard }
+    QueueCascades { graph, guard }
 }
 
 /// Starts a task that notices keys which are changed only at the target. Such a change is noticed sooner if
@@ -47,14 +50,14 @@ pub(super) fn of_life(args: &DirectionArgs, lines: &SideLines) -> LineCascades {
 pub(super) fn watching(
     args: &DirectionArgs,
     line: &ActorRef<DirectionMessage>,
-    life: Incarnation,
+    incarnation: Incarnation,
 ) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
-    task::spawn_in(&mut tasks, watch(args.target.clone(), line.clone(), life));
+    task::spawn_in(&mut tasks, watch(args.target.clone(), line.clone(), incarnation));
     tasks
 }
 
-async fn watch(target: Arc<dyn Target>, line: ActorRef<DirectionMessage>, life: Incarnation) {
+async fn watch(target: Arc<dyn Target>, line: ActorRef<DirectionMessage>, incarnation: Incarnation) {
     let mut rest = LOOK_EVERY;
     let mut awaits_upgrade = target.cascades().is_dormant();
     loop {
@@ -67,7 +70,7 @@ async fn watch(target: Arc<dyn Target>, line: ActorRef<DirectionMessage>, life: 
         let began = Instant::now();
         // Errors are ignored, because the shards report an unreachable target.
         if target.has_other_cascades().await == Ok(true) {
-            let _ = line.cast(DirectionMessage::Retry(Some(life)));
+            let _ = line.cast(DirectionMessage::Retry(Some(incarnation)));
             return;
         }
         rest = LOOK_EVERY.max(began.elapsed().min(LOOK_EVERY) * REST_TIMES);

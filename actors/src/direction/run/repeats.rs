@@ -4,14 +4,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use weft_core::channel::repeat_doubt::{RepeatDecision, RepeatDoubt};
-use weft_core::channel::repeats::Repeats;
-use weft_core::channel::rewind::RewindFilter;
-use weft_core::filter::transform::Transforms;
-use weft_core::mark::receipts::is_change;
-use weft_core::tables::TableName;
-use weft_core::transaction::TransactionHeader;
-use weft_core::unverified::{Doubt, DoubtCause};
+use weft_core::capture::mark::receipts::is_change;
+use weft_core::common::tables::TableName;
+use weft_core::common::transaction::TransactionHeader;
+use weft_core::common::unverified::{Doubt, DoubtCause};
+use weft_core::transport::channel::repeat_doubt::{RepeatDecision, RepeatDoubt};
+use weft_core::transport::channel::repeats::Repeats;
+use weft_core::transport::channel::rewind::RewindFilter;
+use weft_core::transport::filter::transform::Transforms;
 
 use super::Run;
 use crate::ports::Target;

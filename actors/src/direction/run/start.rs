@@ -8,38 +8,38 @@ use ractor::{Actor, ActorProcessingErr, ActorRef};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
-use weft_core::channel::order::OrderedTables;
-use weft_core::channel::repeat_doubt::{RepeatDecision, RepeatDoubt};
-use weft_core::channel::repeats::Repeats;
-use weft_core::channel::rewind::RewindFilter;
-use weft_core::channel::runs::ShardRuns;
-use weft_core::channel::schedule::{ScheduleConfig, Scheduler};
-use weft_core::channel::throttle::Throttle;
-use weft_core::channel::track::AllApplied;
-use weft_core::ddl::DdlPolicy;
-use weft_core::filter::transform::Transformer;
-use weft_core::hold::fuse::Fuse;
-use weft_core::hold::intake::{Intake, IntakeRules};
-use weft_core::instance::DirectionName;
-use weft_core::link::floor::HeardFloor;
-use weft_core::mark::ScnRange as AppliedRun;
-use weft_core::sink::merge::Merging;
+use weft_core::apply::applier::merge::Merging;
+use weft_core::apply::hold::delete_guard::Fuse;
+use weft_core::apply::hold::intake::{Intake, IntakeRules};
+use weft_core::capture::ddl::DdlPolicy;
+use weft_core::capture::mark::ScnRange as AppliedRun;
+use weft_core::common::instance::DirectionName;
+use weft_core::transport::channel::ordered_tables::OrderedTables;
+use weft_core::transport::channel::repeat_doubt::{RepeatDecision, RepeatDoubt};
+use weft_core::transport::channel::repeats::Repeats;
+use weft_core::transport::channel::rewind::RewindFilter;
+use weft_core::transport::channel::runs::ShardRuns;
+use weft_core::transport::channel::schedule::{ScheduleConfig, Scheduler};
+use weft_core::transport::channel::throttle::Throttle;
+use weft_core::transport::channel::watermark::AllApplied;
+use weft_core::transport::filter::transform::Transformer;
+use weft_core::transport::link::floor::ReceivedFloor;
 
 use super::repeats::{RepeatWatch, SumGuard};
 use super::{Run, RunningShard, cascades};
-use crate::board::Board;
+use crate::applier::batch::BatchContext;
+use crate::applier::cascades::QueueCascades;
+use crate::applier::progress::ShardProgress;
+use crate::applier::rekey::Rekeyer;
+use crate::applier::shard::{Shard, ShardArgs};
 use crate::direction::args::{DirectionArgs, PullFrom};
 use crate::direction::chunks::OpenChunks;
 use crate::direction::lag::Lag;
 use crate::direction::message::{DirectionMessage, Incarnation};
 use crate::direction::pacer::Pacer;
-use crate::direction::recovery::Ready;
+use crate::direction::recovery::RecoveredStart;
 use crate::link::puller::{PULLED_MAX, PullControl, PullHandle};
-use crate::sink::batch::BatchContext;
-use crate::sink::cascades::LineCascades;
-use crate::sink::progress::ShardProgress;
-use crate::sink::rekey::Rekeyer;
-use crate::sink::shard::{Shard, ShardArgs};
+use crate::shared_cell::SharedCell;
 use crate::task;
 
 impl Run {
@@ -52,7 +52,7 @@ impl Run {
         myself: &ActorRef<DirectionMessage>,
         args: &DirectionArgs,
         incarnation: Incarnation,
-        ready: Ready,
+        ready: RecoveredStart,
         (finds_broken, fuse): (bool, Option<Fuse>),
         decided: Vec<(RepeatDoubt, RepeatDecision)>,
     ) -> Result<Run, ActorProcessingErr> {
@@ -62,7 +62,7 @@ impl Run {
         let ordered = args.target.ordered_tables();
         ordered.update(OrderedTables::begin);
         let (mut shards, rekeyer) = (Vec::new(), rekeyer(args).map(Arc::new));
-        let cascades = cascades::of_life(args, &ready.lines);
+        let cascades = cascades::of_incarnation(args, &ready.lines);
         for shard in 0..ready.shards {
             let runs = ready
                 .runs
@@ -94,7 +94,7 @@ impl Run {
             migration_tables: holding.migration_tables.clone(),
             lines: ready.lines,
             skipped: ready.skipped.into_iter().collect(),
-            own: holding.side.as_ref().map(|side| side.id),
+            own: holding.held_queue.as_ref().map(|held_queue| held_queue.id),
         });
         let config = ScheduleConfig { shards: ready.shards, ..args.schedule.clone() };
         let mut scheduler = Scheduler::new(config, ready.start);
@@ -122,7 +122,7 @@ impl Run {
             has_told_of_repeats: false,
             sum_guard,
             lag: Lag::new(args.clock.now(), watermark.time),
-            floor: args.is_relayed.then(HeardFloor::default),
+            floor: args.is_relayed.then(ReceivedFloor::default),
             held_bytes: 0,
             behind_bytes: 0,
             epoch,
@@ -145,7 +145,7 @@ fn start_pull(
     myself: &ActorRef<DirectionMessage>,
     args: &DirectionArgs,
     incarnation: Incarnation,
-    ready: &Ready,
+    ready: &RecoveredStart,
     sum_guard: Option<&SumGuard>,
 ) -> (JoinHandle<()>, PullControl) {
     let (after, gtids) = (Some(ready.start.watermark.scn), &ready.start.gtids);
@@ -205,7 +205,7 @@ fn rekeyer(args: &DirectionArgs) -> Option<Rekeyer> {
         source: holding.source.clone(),
         history: holding.history.clone()?,
         ledger: args.ledger.clone()?,
-        known: Board::default(),
+        known: SharedCell::default(),
     })
 }
 
@@ -213,10 +213,10 @@ fn shard_args(
     myself: &ActorRef<DirectionMessage>,
     args: &DirectionArgs,
     incarnation: Incarnation,
-    ready: &Ready,
+    ready: &RecoveredStart,
     (shard, runs): (u16, Vec<AppliedRun>),
     applied: watch::Receiver<AllApplied>,
-    (rekeyer, cascades): (Option<Arc<Rekeyer>>, LineCascades),
+    (rekeyer, cascades): (Option<Arc<Rekeyer>>, QueueCascades),
 ) -> ShardArgs {
     let to_channel = myself.clone();
     ShardArgs {

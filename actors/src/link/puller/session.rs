@@ -7,19 +7,19 @@ use ::metrics::{Counter, Gauge};
 use bytes::Bytes;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::time::{Instant, sleep_until};
-use weft_core::buffer::frame;
-use weft_core::link::message::{FromClient, FromServer};
-use weft_core::mark::receipts::Receipt;
-use weft_core::stop::{Reason, StopCode};
+use weft_core::capture::buffer::frame;
+use weft_core::capture::mark::receipts::Receipt;
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::transport::link::message::{FromClient, FromServer};
 
 use super::{ConsumerGone, Puller, PullerConfig};
 use crate::link::SOURCE_SILENT_MAX;
 use crate::link::silence::Silence;
 use crate::link::stream::FRAMES_BYTES;
 use crate::metrics;
-use crate::pace::KEEPALIVE;
 use crate::ports::{PeerError, PeerStream};
 use crate::pulled::Pulled;
+use crate::timing::KEEPALIVE;
 
 /// A connection that has nothing to deliver counts as working once it has lasted this long.
 const PROVEN_AFTER: Duration = Duration::from_secs(5);
@@ -30,7 +30,7 @@ const SILENT_ELSEWHERE_MAX: Duration = Duration::from_millis(1500);
 
 /// Why a connection ended, or was never made.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Ended {
+pub(super) struct ConnectionEnd {
     pub(super) kind: EndKind,
     pub(super) reason: Reason,
 }
@@ -62,24 +62,24 @@ impl EndKind {
     }
 }
 
-impl Ended {
-    pub(super) fn unreachable(reason: &str) -> Ended {
-        Ended { kind: EndKind::Unreachable, reason: StopCode::NodeUnreachable.because(reason) }
+impl ConnectionEnd {
+    pub(super) fn unreachable(reason: &str) -> ConnectionEnd {
+        ConnectionEnd { kind: EndKind::Unreachable, reason: StopCode::NodeUnreachable.because(reason) }
     }
 
-    fn refused(reason: &str) -> Ended {
-        Ended { kind: EndKind::Refused, reason: StopCode::PeerRefused.because(reason) }
+    fn refused(reason: &str) -> ConnectionEnd {
+        ConnectionEnd { kind: EndKind::Refused, reason: StopCode::PeerRefused.because(reason) }
     }
 
-    pub(super) fn from_peer(address: &str, cause: PeerError) -> Ended {
+    pub(super) fn from_peer(address: &str, cause: PeerError) -> ConnectionEnd {
         match cause {
-            PeerError::Unreachable(cause) => Ended::unreachable(&format!("{address}: {cause}")),
-            PeerError::Refused(cause) => Ended::refused(&format!("{address}: {cause}")),
+            PeerError::Unreachable(cause) => ConnectionEnd::unreachable(&format!("{address}: {cause}")),
+            PeerError::Refused(cause) => ConnectionEnd::refused(&format!("{address}: {cause}")),
         }
     }
 
-    fn protocol(cause: impl std::fmt::Display) -> Ended {
-        Ended { kind: EndKind::Protocol, reason: StopCode::InternalError.because(cause.to_string()) }
+    fn protocol(cause: impl std::fmt::Display) -> ConnectionEnd {
+        ConnectionEnd { kind: EndKind::Protocol, reason: StopCode::InternalError.because(cause.to_string()) }
     }
 
     pub(super) fn is_refusal(&self) -> bool {
@@ -99,21 +99,21 @@ impl Ended {
 
 /// Either the connection ended or the consumer did.
 enum Stop {
-    Ended(Ended),
+    ConnectionEnd(ConnectionEnd),
     ConsumerGone,
 }
 
-impl From<Ended> for Stop {
-    fn from(ended: Ended) -> Stop {
-        Stop::Ended(ended)
+impl From<ConnectionEnd> for Stop {
+    fn from(ended: ConnectionEnd) -> Stop {
+        Stop::ConnectionEnd(ended)
     }
 }
 
 impl From<PeerError> for Stop {
     fn from(cause: PeerError) -> Stop {
-        Stop::Ended(match cause {
-            PeerError::Unreachable(reason) => Ended::unreachable(&reason),
-            PeerError::Refused(reason) => Ended::refused(&reason),
+        Stop::ConnectionEnd(match cause {
+            PeerError::Unreachable(reason) => ConnectionEnd::unreachable(&reason),
+            PeerError::Refused(reason) => ConnectionEnd::refused(&reason),
         })
     }
 }
@@ -163,7 +163,7 @@ impl PullSession {
         puller: &mut Puller,
         is_proven: &mut bool,
         connected: &Gauge,
-    ) -> Result<Ended, ConsumerGone> {
+    ) -> Result<ConnectionEnd, ConsumerGone> {
         loop {
             match self.step(puller).await {
                 Ok(false) => {}
@@ -172,7 +172,7 @@ impl PullSession {
                     connected.set(1.0);
                     puller.trouble = None;
                 }
-                Err(Stop::Ended(ended)) => return Ok(ended),
+                Err(Stop::ConnectionEnd(ended)) => return Ok(ended),
                 Err(Stop::ConsumerGone) => return Err(ConsumerGone),
             }
         }
@@ -208,7 +208,7 @@ impl PullSession {
         }
         let reason = StopCode::NodeUnreachable
             .because(format!("the source's node at {} sent nothing for {silent_for:?}", self.address));
-        Err(Ended { kind: EndKind::Silent, reason }.into())
+        Err(ConnectionEnd { kind: EndKind::Silent, reason }.into())
     }
 
     async fn take(&mut self, puller: &mut Puller, message: FromServer) -> Result<bool, Stop> {
@@ -216,38 +216,40 @@ impl PullSession {
             let kind = if retry { EndKind::NotNow } else { EndKind::Refused };
             // A refusal in the handshake has no code, and neither has anything that an earlier release says.
             let untagged = if self.welcome { StopCode::Other } else { StopCode::PeerRefused };
-            return Err(Ended { kind, reason: Reason::from_tagged(&reason, untagged) }.into());
+            return Err(ConnectionEnd { kind, reason: Reason::from_tagged(&reason, untagged) }.into());
         }
         if !self.welcome {
             let FromServer::Welcome { .. } = message else {
-                return Err(Ended::protocol("the source's node did not complete the handshake").into());
+                return Err(
+                    ConnectionEnd::protocol("the source's node did not complete the handshake").into()
+                );
             };
             self.welcome = true;
             return Ok(false);
         }
         match message {
             FromServer::Begins { after, server_id } => {
-                puller.incoming.begins(after).map_err(Ended::protocol)?;
+                puller.incoming.begins(after).map_err(ConnectionEnd::protocol)?;
                 if puller.begun.replace(server_id) != Some(server_id) {
                     self.hand_over(puller, Pulled::Begins { after, server_id }).await?;
                 }
                 Ok(false)
             }
             FromServer::Catalog(entries) => {
-                puller.incoming.catalog(entries).map_err(Ended::protocol)?;
+                puller.incoming.catalog(entries).map_err(ConnectionEnd::protocol)?;
                 Ok(false)
             }
             FromServer::Frames(frames) => self.take_frames(puller, frames.into()).await.map(|()| true),
             FromServer::Progress { scn, source_time, sent_at, behind_bytes } => {
                 let before = puller.incoming.position();
-                puller.incoming.progress(scn).map_err(Ended::protocol)?;
+                puller.incoming.progress(scn).map_err(ConnectionEnd::protocol)?;
                 // A server whose first read will fail also sends progress, for as long as that read takes.
                 let owes_nothing = behind_bytes == 0 || puller.window.is_shut();
                 let is_idle = owes_nothing && self.opened.elapsed() >= PROVEN_AFTER;
                 let is_proven = puller.incoming.position() > before || is_idle;
                 // The consumer takes progress for the end of a failure, so a failure that continues must be
                 // reported again.
-                if is_proven || !puller.trouble.as_ref().is_some_and(Ended::is_refusal) {
+                if is_proven || !puller.trouble.as_ref().is_some_and(ConnectionEnd::is_refusal) {
                     puller.trouble = None;
                     self.hand_over(puller, Pulled::Progress { scn, source_time, sent_at, behind_bytes })
                         .await?;
@@ -268,7 +270,7 @@ impl PullSession {
             | FromServer::Answer(_)
             | FromServer::Refused { .. }
             | FromServer::ToFollower(_) => {
-                Err(Ended::protocol("the source's node sent an unexpected message").into())
+                Err(ConnectionEnd::protocol("the source's node sent an unexpected message").into())
             }
         }
     }
@@ -278,9 +280,9 @@ impl PullSession {
         self.bytes.increment(frames.len() as u64);
         // Without a backlog, a message has only a few changes and no other message waits after it.
         let is_backlog = frames.len() >= FRAMES_BYTES / 2;
-        while let Some(frame) = frame::split_first(&mut frames).map_err(Ended::protocol)? {
+        while let Some(frame) = frame::split_first(&mut frames).map_err(ConnectionEnd::protocol)? {
             let length = frame.len() as u64;
-            let delivery = puller.incoming.frame(frame).map_err(Ended::protocol)?;
+            let delivery = puller.incoming.frame(frame).map_err(ConnectionEnd::protocol)?;
             if let Some(receipts) = &mut puller.config.receipts {
                 receipts.note(Receipt::of(&delivery.transaction.header));
             }

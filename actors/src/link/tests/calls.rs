@@ -4,17 +4,17 @@ use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use weft_core::site::Member;
+use weft_core::cluster::site::Member;
 
 use super::*;
 use crate::link::calls::PeerCalls;
-use crate::ports::{Answers, CallError, Calls, PeerError, PeerStream, Peers};
+use crate::ports::{CallError, CallHandler, Calls, PeerError, PeerStream, Peers};
 use crate::testing::peers::PipePeers;
 
 /// Sends back what it is asked, after as many milliseconds as the first byte says.
 struct Echo;
 
-impl Answers for Echo {
+impl CallHandler for Echo {
     fn answer(&self, question: Vec<u8>) -> BoxFuture<'_, Vec<u8>> {
         async {
             sleep(Duration::from_millis(question.first().copied().unwrap_or(0).into())).await;
@@ -45,12 +45,12 @@ impl Peers for Counted {
     }
 }
 
-fn calls(answers: Option<Arc<dyn Answers>>, cuts: &[u64]) -> (PeerCalls, Arc<Counted>) {
+fn calls(answers: Option<Arc<dyn CallHandler>>, cuts: &[u64]) -> (PeerCalls, Arc<Counted>) {
     let server = LinkServer { answers, ..Fixture::new().server };
     let peers = PipePeers::new(server, 4096, cuts.iter().copied());
     let counted =
         Arc::new(Counted { peers, connections: AtomicU32::new(0), is_gone: AtomicBool::new(false) });
-    (PeerCalls::new(counted.clone(), Own::new("shop", "sh-2")), counted)
+    (PeerCalls::new(counted.clone(), LocalIdentity::new("shop", "sh-2")), counted)
 }
 
 fn to() -> Member {

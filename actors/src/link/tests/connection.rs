@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::time::Instant;
-use weft_core::link::codec::{encode, preamble};
-use weft_core::link::message::{FromClient, FromServer, Hello, PROTOCOL, Purpose};
+use weft_core::transport::link::codec::{encode, preamble};
+use weft_core::transport::link::message::{FromClient, FromServer, Hello, PROTOCOL, Purpose};
 
 use super::*;
 use crate::link::client::Connection;
 use crate::link::stream::LinkError;
-use crate::pace::DEAD_AFTER;
-use crate::pace::KEEPALIVE;
 use crate::ports::{PeerError, PeerStream};
+use crate::timing::DEAD_AFTER;
+use crate::timing::KEEPALIVE;
 
 fn open(fixture: &Fixture) -> (DuplexStream, tokio::task::JoinHandle<Result<(), LinkError>>) {
     let (near, far) = tokio::io::duplex(1 << 16);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout, timeout_at};
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::*;
 use crate::link::puller::{PullHandle, spawn};

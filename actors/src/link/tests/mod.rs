@@ -17,27 +17,27 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use weft_core::binlog::primary::Candidate;
-use weft_core::buffer::row_filter::RowFilter;
-use weft_core::instance::InstanceId;
-use weft_core::ledger::Ledger;
-use weft_core::link::handshake::Own;
-use weft_core::link::message::{Hello, PROTOCOL, Pull, Purpose};
-use weft_core::scn::Scn;
-use weft_core::stop::Reason;
-use weft_core::tables::{TableFilter, TableName};
-use weft_core::time::Micros;
+use weft_core::capture::binlog::primary::Candidate;
+use weft_core::capture::buffer::row_filter::RowFilter;
+use weft_core::capture::ledger::Ledger;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::Reason;
+use weft_core::common::tables::{TableFilter, TableName};
+use weft_core::common::time::Micros;
+use weft_core::transport::link::handshake::LocalIdentity;
+use weft_core::transport::link::message::{Hello, PROTOCOL, Pull, Purpose};
 
 use super::addresses::Addresses;
 use super::puller::PullerConfig;
 use super::server::LinkServer;
-use super::{SourceHandle, Sources, StartPositions};
+use super::{SourceHandle, SourceState, Sources};
 use crate::binlog::ledger::SharedLedger;
-use crate::board::Board;
 use crate::ports::FrameStream;
 use crate::ports::Refill;
 use crate::ports::{EventBuffer, FrameRef, SourceError};
 use crate::pulled::Pulled;
+use crate::shared_cell::SharedCell;
 use crate::testing::buffer::ModelBuffer;
 use crate::testing::clock::ModelClock;
 use crate::testing::transactions::{format_entry, inserts, scn, table_entry};
@@ -65,15 +65,15 @@ pub(super) struct SourceHistory {
     pub(super) follows: Arc<AtomicBool>,
     /// The source passes on what others changed.
     pub(super) passes_on: Arc<AtomicBool>,
-    pub(super) standstill: Board<Option<Reason>>,
+    pub(super) stop_reason: SharedCell<Option<Reason>>,
     /// So long a refill takes to begin, or to fail.
-    pub(super) slow: Board<Duration>,
+    pub(super) slow: SharedCell<Duration>,
     /// A refill panics.
-    pub(super) breaks: Board<bool>,
+    pub(super) breaks: SharedCell<bool>,
     /// Where pulls began.
-    pub(super) readers: Board<Vec<Scn>>,
+    pub(super) readers: SharedCell<Vec<Scn>>,
     /// None: it does not answer.
-    pub(super) primary: Board<Option<Candidate>>,
+    pub(super) primary: SharedCell<Option<Candidate>>,
 }
 
 struct OneSource(HashMap<String, Arc<SourceHandle>>);
@@ -84,7 +84,7 @@ impl Sources for OneSource {
     }
 }
 
-impl StartPositions for SourceHistory {
+impl SourceState for SourceHistory {
     fn channel_start<'a>(&'a self, _channel: &'a str) -> BoxFuture<'a, Result<Scn, SourceError>> {
         async { Ok(scn(2)) }.boxed()
     }
@@ -101,8 +101,8 @@ impl StartPositions for SourceHistory {
         self.readers.update(|readers| readers.push(place));
     }
 
-    fn standstill(&self) -> Option<Reason> {
-        self.standstill.get()
+    fn stop_reason(&self) -> Option<Reason> {
+        self.stop_reason.get()
     }
 
     fn follows(&self) -> bool {
@@ -124,7 +124,8 @@ impl Refill for SourceHistory {
             }
             let frames = self.forgotten.lock().expect("no panic").clone();
             let wanted = frames.into_iter().filter(move |frame| {
-                let at = weft_core::buffer::frame::peek(frame).expect("a sound frame").scn.transaction();
+                let at =
+                    weft_core::capture::buffer::frame::peek(frame).expect("a sound frame").scn.transaction();
                 at > after && at <= until
             });
             Ok(Box::new(BufferedFrames(wanted.collect::<Vec<_>>().into_iter())) as Box<dyn FrameStream>)
@@ -164,7 +165,7 @@ impl Fixture {
             backlog_sent: Default::default(),
         };
         let server = LinkServer {
-            own: Own::new("shop", "sh-1"),
+            own: LocalIdentity::new("shop", "sh-1"),
             sources: Arc::new(OneSource([(SOURCE.to_owned(), Arc::new(handle))].into())),
             clock: Arc::new(ModelClock::at(Micros::from_secs(1000))),
             status: Arc::new(|| r#"{"node":"sh-1"}"#.to_owned()),

@@ -6,8 +6,8 @@ use std::time::Duration;
 use futures::FutureExt;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
-use weft_core::link::message::{FromClient, FromServer};
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
+use weft_core::transport::link::message::{FromClient, FromServer};
 
 use super::*;
 use crate::link::puller::{PULLED_MAX, PullHandle, spawn};

@@ -1,11 +1,11 @@
 //! Tests that a pull is refused if the source's database and its nodes have lost commits that the reader has
 //! already received.
 
-use weft_core::flavour::Flavour;
-use weft_core::gtid::Gtid;
-use weft_core::mark::receipts::{Receipt, Receipts};
-use weft_core::stop::{Reason, StopCode};
-use weft_core::transaction::Transaction;
+use weft_core::capture::mark::receipts::{Receipt, Receipts};
+use weft_core::common::flavour::Flavour;
+use weft_core::common::gtid::Gtid;
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::common::transaction::Transaction;
 
 use super::*;
 use crate::link::puller::spawn;

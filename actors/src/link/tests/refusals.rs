@@ -2,8 +2,8 @@
 //! the last item as its status.
 
 use tokio::time::{Instant, timeout_at};
-use weft_core::stop::{Reason, StopCode};
-use weft_core::transaction::Part;
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::common::transaction::Part;
 
 use super::*;
 use crate::link::puller::{PullHandle, spawn};
@@ -90,10 +90,10 @@ async fn is_refused(handle: &mut PullHandle) -> Option<bool> {
 #[tokio::test(start_paused = true)]
 async fn a_refusal_ends_though_the_source_has_nothing_new() {
     let fixture = purged();
-    fixture.history.standstill.set(Some(StopCode::NodeStorage.because("the disk is full")));
+    fixture.history.stop_reason.set(Some(StopCode::NodeStorage.because("the disk is full")));
     let mut pull = spawn(peers(&fixture), config(Some(scn(9)), 1 << 20));
     assert_eq!(is_refused(&mut pull).await, Some(true));
-    fixture.history.standstill.set(None);
+    fixture.history.stop_reason.set(None);
     assert_eq!(is_refused(&mut pull).await, Some(false));
 }
 
@@ -145,7 +145,7 @@ async fn followers_that_send_the_pull_on_or_are_down_do_not_hide_it() {
 #[tokio::test(start_paused = true)]
 async fn a_refill_that_fails_says_why_the_capture_stands() {
     let fixture = purged();
-    fixture.history.standstill.set(Some(StopCode::TransactionsLost.because("promote another")));
+    fixture.history.stop_reason.set(Some(StopCode::TransactionsLost.because("promote another")));
     let reason = lasting_refusal(spawn(peers(&fixture), config(Some(scn(2)), 1 << 20))).await;
     assert!(reason.is_gap() && reason.text.contains("promote another"), "{reason}");
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::time::timeout;
-use weft_core::transaction::Part;
+use weft_core::common::transaction::Part;
 
 use super::*;
 use crate::link::puller::spawn;

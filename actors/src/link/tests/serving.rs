@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::time::timeout;
-use weft_core::buffer::frame;
-use weft_core::catalog::CatalogId;
-use weft_core::link::message::{FromClient, FromServer};
-use weft_core::stop::{Reason, StopCode};
+use weft_core::capture::buffer::frame;
+use weft_core::common::catalog::CatalogId;
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::transport::link::message::{FromClient, FromServer};
 
 use super::*;
 use crate::link::client::Connection;

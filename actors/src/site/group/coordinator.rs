@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::time::timeout;
-use weft_core::site::{CommandVerdict, Facts, NodeFacts, Removal, plan, removal};
+use weft_core::cluster::site::{CommandVerdict, NodeFacts, Removal, SiteFacts, plan, removal};
 
 use super::Group;
 use super::members::{CHANGE_MAX, HEARD_WITHIN};
 use crate::metrics;
-use crate::site::message::{Answer, Declined, Order};
+use crate::site::message::{Declined, GroupReply, Order};
 
 /// Returns what is known about the site's nodes and instances. The group overwrites each node's liveness and
 /// zone.
-pub type GatherFacts = Arc<dyn Fn() -> Facts + Send + Sync>;
+pub type GatherFacts = Arc<dyn Fn() -> SiteFacts + Send + Sync>;
 
 impl Group {
     /// Starts the planning loop, which acts whenever this node is the leader. Call it only once.
@@ -24,13 +24,13 @@ impl Group {
     }
 
     /// The facts as any node knows them from gossip. See
-    /// [`Hearsay::facts`](weft_core::site::claim::Hearsay::facts).
-    pub fn hearsay(&self) -> Facts {
+    /// [`ClaimContext::facts`](weft_core::cluster::site::claim::ClaimContext::facts).
+    pub fn hearsay(&self) -> SiteFacts {
         self.of_members(self.0.gather.get().map(|gather| gather()).unwrap_or_default())
     }
 
     /// Restricts the facts to members, because other nodes have no lease and can serve nothing.
-    fn of_members(&self, mut facts: Facts) -> Facts {
+    fn of_members(&self, mut facts: SiteFacts) -> SiteFacts {
         let mut known = std::mem::take(&mut facts.nodes);
         let members = self.0.raft.metrics().borrow().membership_config.clone();
         for (_, member) in members.nodes() {
@@ -44,7 +44,7 @@ impl Group {
 
     /// The facts, with each node's liveness as the leader sees it. Returns `None` if this node may not plan
     /// now.
-    fn facts(&self, gather: &GatherFacts) -> Option<Facts> {
+    fn facts(&self, gather: &GatherFacts) -> Option<SiteFacts> {
         let shared = &self.0.shared;
         let members = self.0.raft.metrics().borrow().membership_config.clone();
         let alone = members.voter_ids().eq([shared.own.id()]);
@@ -60,7 +60,7 @@ impl Group {
     }
 
     /// What to do about the members that were removed.
-    fn removal(&self, facts: &Facts) -> Removal {
+    fn removal(&self, facts: &SiteFacts) -> Removal {
         let members = self.0.raft.metrics().borrow().membership_config.clone();
         let heard = self.heard();
         let voter = |id| {
@@ -72,10 +72,10 @@ impl Group {
     }
 
     /// Replies to the question why removed nodes are still members.
-    pub(super) fn keeps_removed(&self) -> Result<Answer, Declined> {
+    pub(super) fn keeps_removed(&self) -> Result<GroupReply, Declined> {
         let facts = self.0.gather.get().and_then(|gather| self.facts(gather));
         let facts = facts.ok_or_else(|| Declined::Busy("it has only just become the leader".to_owned()))?;
-        Ok(Answer::KeepsRemoved(match self.removal(&facts) {
+        Ok(GroupReply::KeepsRemoved(match self.removal(&facts) {
             Removal::Done => None,
             Removal::Now(names) => Some(format!("{} is being removed", Vec::from_iter(names).join(", "))),
             Removal::Later(why) => Some(why),
@@ -92,8 +92,8 @@ async fn coordinate(group: Group, gather: GatherFacts) {
             for command in plan(&facts, &present) {
                 tracing::info!(site = group.0.shared.site, ?command, "planned");
                 match group.lead(Order::Propose(command)).await {
-                    Answer::Verdict(CommandVerdict::Changed) => assignments.increment(1),
-                    Answer::Verdict(CommandVerdict::Unchanged) => {}
+                    GroupReply::Verdict(CommandVerdict::Changed) => assignments.increment(1),
+                    GroupReply::Verdict(CommandVerdict::Unchanged) => {}
                     // The next plan starts from the state at that time.
                     other => tracing::debug!(?other, "the site did not carry out a planned assignment"),
                 }

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::Instant;
-use weft_core::site::founding::{FoundingState, FoundingStep, lost_majority, next_step};
-use weft_core::site::{GroupId, Member, NodeId};
+use weft_core::cluster::site::bootstrap::{BootstrapState, BootstrapStep, lost_majority, next_step};
+use weft_core::cluster::site::{GroupId, Member, NodeId};
 
+use super::leader_requests::OrderError;
 use super::members::ASK_REMOVED_EVERY;
-use super::order::OrderError;
-use super::{GROUP, Group, HeardOf};
+use super::{GROUP, GossipedNodes, Group};
 use crate::site::log::{json, persist};
-use crate::site::message::{Answer, Order, Request};
+use crate::site::message::{GroupReply, Order, Request};
 use crate::site::ports::DiskChange;
 
 const ASK_MAX: Duration = Duration::from_millis(500);
@@ -21,7 +21,7 @@ const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
 /// How often the log says that the node still waits.
 const SAY_EVERY: Duration = Duration::from_secs(10);
 
-pub(super) async fn find_group(group: Group, heard_of: Option<HeardOf>) {
+pub(super) async fn find_group(group: Group, heard_of: Option<GossipedNodes>) {
     let shared = &group.0.shared;
     let began = Instant::now();
     let mut said: Option<(String, Instant)> = None;
@@ -33,10 +33,10 @@ pub(super) async fn find_group(group: Group, heard_of: Option<HeardOf>) {
         let lost = lost_majority(shared.own.id(), &listed, &answers);
         show(&group, lost.clone());
         let waits_for = match next_step(shared.own.id(), &listed, &answers, &new_beside, patient) {
-            FoundingStep::Found(members) => return found(&group, members).await,
-            FoundingStep::Return(id) => return enter(&group, id).await,
-            FoundingStep::Join => match group.on_leader(Order::Admit(shared.own.clone())).await {
-                Ok(Answer::Admitted(id)) => {
+            BootstrapStep::Found(members) => return found(&group, members).await,
+            BootstrapStep::Return(id) => return enter(&group, id).await,
+            BootstrapStep::Join => match group.on_leader(Order::Admit(shared.own.clone())).await {
+                Ok(GroupReply::Admitted(id)) => {
                     group.is_wanted(true);
                     return enter(&group, id).await;
                 }
@@ -49,7 +49,7 @@ pub(super) async fn find_group(group: Group, heard_of: Option<HeardOf>) {
                     .to_owned(),
                 Err(cause) => lost.unwrap_or_else(|| cause.to_string()),
             },
-            FoundingStep::Wait(why) => why,
+            BootstrapStep::Wait(why) => why,
         };
         if said.as_ref().is_none_or(|(why, at)| *why != waits_for || at.elapsed() >= SAY_EVERY) {
             tracing::info!(
@@ -66,12 +66,12 @@ fn show(group: &Group, lost: Option<String>) {
     group.0.view.send_if_modified(|view| std::mem::replace(&mut view.lost_majority, lost.clone()) != lost);
 }
 
-async fn ask_all(group: &Group, listed: &[Member]) -> BTreeMap<NodeId, FoundingState> {
+async fn ask_all(group: &Group, listed: &[Member]) -> BTreeMap<NodeId, BootstrapState> {
     let shared = &group.0.shared;
     let others = listed.iter().filter(|member| member.name != shared.own.name);
     let answers = join_all(others.map(async |member| {
         match shared.ask(member, Request::Standing { asks: shared.own.id() }, ASK_MAX).await {
-            Ok(Answer::Standing(standing)) => {
+            Ok(GroupReply::Standing(standing)) => {
                 // The address is recorded, because a node that is known only from gossip may know the leader.
                 shared.directory().says(member);
                 Some((member.id(), standing))
@@ -85,7 +85,7 @@ async fn ask_all(group: &Group, listed: &[Member]) -> BTreeMap<NodeId, FoundingS
 async fn found(group: &Group, members: Vec<Member>) {
     let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
     tracing::info!(site = group.0.shared.site, nodes = names.join(", "), "creating the site's Raft group");
-    enter(group, GroupId::founded_by(&members)).await;
+    enter(group, GroupId::bootstrapped_by(&members)).await;
     let members: BTreeMap<NodeId, Member> = members.into_iter().map(|member| (member.id(), member)).collect();
     // All bootstrapping nodes make this call. It fails on a node that has already received the log from
     // another.

@@ -8,12 +8,12 @@ use std::time::Duration;
 use openraft::ChangeMembers;
 use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
 use tokio::time::{Instant, timeout};
-use weft_core::site::{Founding, Member, NodeId, SiteCommand};
+use weft_core::cluster::site::{Founding, Member, NodeId, SiteCommand};
 
-use super::order::OrderError;
+use super::leader_requests::OrderError;
 use super::{Group, is_leader};
 use crate::site::RaftMetrics;
-use crate::site::message::{Answer, Declined, Order};
+use crate::site::message::{Declined, GroupReply, Order};
 
 /// A learner that lacks at most so many entries becomes a voter.
 const ENTRIES_BEHIND_MAX: u64 = 10;
@@ -30,7 +30,7 @@ pub(super) const ASK_REMOVED_EVERY: Duration = Duration::from_secs(5);
 impl Group {
     /// Adds a node without Raft state, at first as a learner. If it was a member, it is removed first,
     /// because it has lost its votes and entries and must not be counted for them.
-    pub(super) async fn admit(&self, member: Member) -> Result<Answer, Declined> {
+    pub(super) async fn admit(&self, member: Member) -> Result<GroupReply, Declined> {
         self.refuse_removed(&member)?;
         let _one = self.0.changes.lock().await;
         let group = self.0.shared.group().ok_or(Declined::NoGroup)?;
@@ -43,12 +43,12 @@ impl Group {
             "a node is joining the site's Raft group"
         );
         self.change(ChangeMembers::AddNodes(BTreeMap::from([(id, member)])), true).await?;
-        Ok(Answer::Admitted(group))
+        Ok(GroupReply::Admitted(group))
     }
 
     /// Records a member's current address. A removed node that is added again keeps its votes and entries, as
     /// after a long outage.
-    pub(super) async fn present(&self, member: Member) -> Result<Answer, Declined> {
+    pub(super) async fn present(&self, member: Member) -> Result<GroupReply, Declined> {
         let _one = self.0.changes.lock().await;
         let (id, members) = (member.id(), self.0.raft.metrics().borrow().membership_config.clone());
         let known = members.membership().get_node(&id);
@@ -64,7 +64,7 @@ impl Group {
             self.0.shared.directory().says(&member);
             self.change(ChangeMembers::SetNodes(BTreeMap::from([(id, member)])), true).await?;
         }
-        Ok(Answer::Done)
+        Ok(GroupReply::Done)
     }
 
     fn refuse_removed(&self, member: &Member) -> Result<(), Declined> {
@@ -112,7 +112,7 @@ impl Group {
 
 /// Runs forever. The leader promotes new nodes to voters, and the other nodes make sure that the group knows
 /// them.
-pub(super) async fn tend(group: Group) {
+pub(super) async fn maintain_members(group: Group) {
     let timing = group.0.shared.timing;
     let (mut heard, mut said) = (Instant::now(), None);
     loop {
@@ -120,7 +120,7 @@ pub(super) async fn tend(group: Group) {
         let metrics = group.0.raft.metrics().borrow().clone();
         let has_lease = group.has_lease();
         if is_leader(&metrics) && has_lease {
-            name_founding(&group).await;
+            assign_bootstrap_id(&group).await;
             finish_changes(&group, &metrics).await;
         }
         let own = &group.0.shared.own;
@@ -152,7 +152,7 @@ pub(super) async fn tend(group: Group) {
 }
 
 /// Gives the group a random bootstrap id. The first leader does this.
-async fn name_founding(group: &Group) {
+async fn assign_bootstrap_id(group: &Group) {
     if group.0.shared.founding().is_none() {
         let founding = Founding(rand::random());
         let answer = group.lead(Order::Propose(SiteCommand::Found(founding))).await;

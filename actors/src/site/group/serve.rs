@@ -2,23 +2,23 @@
 //! the leader.
 
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
-use weft_core::site::contact::Grant;
-use weft_core::site::founding::FoundingState;
-use weft_core::site::{Founding, NodeId};
+use weft_core::cluster::site::bootstrap::BootstrapState;
+use weft_core::cluster::site::lease::Grant;
+use weft_core::cluster::site::{Founding, NodeId};
 
 use super::{Group, is_leader};
 use crate::site::Types;
 use crate::site::log::json;
-use crate::site::message::{Answer, Declined, Order, Question, Request};
+use crate::site::message::{Declined, GroupReply, Order, Request, RequestEnvelope};
 
 impl Group {
     pub(super) async fn serve(&self, question: Vec<u8>) -> Vec<u8> {
-        let answer = match serde_json::from_slice::<Question>(&question) {
+        let answer = match serde_json::from_slice::<RequestEnvelope>(&question) {
             Ok(question) => match self.admissible(&question) {
                 Ok(()) => self.respond(question.request).await,
-                Err(declined) => Answer::Declined(declined),
+                Err(declined) => GroupReply::Declined(declined),
             },
-            Err(cause) => Answer::Declined(Declined::Never(format!(
+            Err(cause) => GroupReply::Declined(Declined::Never(format!(
                 "{cause}; run the same release of Weft on all nodes"
             ))),
         };
@@ -27,42 +27,44 @@ impl Group {
 
     /// Only nodes of the same group are served. A node without Raft state may ask for this node's state, and
     /// ask to join.
-    fn admissible(&self, question: &Question) -> Result<(), Declined> {
+    fn admissible(&self, question: &RequestEnvelope) -> Result<(), Declined> {
         let own = self.0.shared.group();
         match (&question.request, question.group) {
             (Request::Standing { .. }, _) => Ok(()),
             _ if own.is_none() => Err(Declined::NoGroup),
             (Request::Order(Order::Admit(_)), None) => Ok(()),
-            (_, group) if group == own && !self.is_founded_apart(question.founding) => Ok(()),
+            (_, group) if group == own && !self.is_bootstrapped_separately(question.founding) => Ok(()),
             _ => Err(Declined::OtherGroup),
         }
     }
 
     /// Whether the other node's group was bootstrapped separately, although by nodes with the same names.
-    fn is_founded_apart(&self, founding: Option<Founding>) -> bool {
+    fn is_bootstrapped_separately(&self, founding: Option<Founding>) -> bool {
         founding.zip(self.0.shared.founding()).is_some_and(|(theirs, own)| theirs != own)
     }
 
-    async fn respond(&self, request: Request) -> Answer {
+    async fn respond(&self, request: Request) -> GroupReply {
         let raft = &self.0.raft;
         let answer = match request {
             Request::Append { append, grant } => self.follow(append, grant).await,
             Request::Snapshot(part) => {
-                raft.install_snapshot(part).await.map(Answer::Snapshot).map_err(|cause| cause.to_string())
+                raft.install_snapshot(part).await.map(GroupReply::Snapshot).map_err(|cause| cause.to_string())
             }
-            Request::Vote(vote) => raft.vote(vote).await.map(Answer::Vote).map_err(|cause| cause.to_string()),
-            Request::Led => Ok(Answer::Led(self.is_led())),
-            Request::Standing { asks } => Ok(Answer::Standing(self.standing(asks))),
+            Request::Vote(vote) => {
+                raft.vote(vote).await.map(GroupReply::Vote).map_err(|cause| cause.to_string())
+            }
+            Request::Led => Ok(GroupReply::Led(self.is_led())),
+            Request::Standing { asks } => Ok(GroupReply::Standing(self.standing(asks))),
             Request::Order(order) => Ok(self.lead(order).await),
         };
-        answer.unwrap_or_else(|cause| Answer::Declined(Declined::Busy(cause)))
+        answer.unwrap_or_else(|cause| GroupReply::Declined(Declined::Busy(cause)))
     }
 
     async fn follow(
         &self,
         append: AppendEntriesRequest<Types>,
         grant: Option<Grant>,
-    ) -> Result<Answer, String> {
+    ) -> Result<GroupReply, String> {
         let (raft, shared) = (&self.0.raft, &self.0.shared);
         let leader = append.vote.leader_id().node_id;
         let agreed = append.leader_commit.map(|id| id.index);
@@ -77,27 +79,29 @@ impl Group {
             AppendEntriesResponse::HigherVote(_) => {}
         }
         shared.touched.notify_one();
-        Ok(Answer::Append { answer, stamp: now })
+        Ok(GroupReply::Append { answer, stamp: now })
     }
 
     /// Whether this node has recently heard a leader, or is a leader with a lease.
     fn is_led(&self) -> bool {
         let shared = &self.0.shared;
         let leads = is_leader(&self.0.raft.metrics().borrow()) && self.has_lease();
-        leads || shared.contacts().led_within(shared.timing.loyalty, shared.now())
+        leads || shared.contacts().led_within(shared.timing.leader_stickiness, shared.now())
     }
 
-    fn standing(&self, asks: NodeId) -> FoundingState {
+    fn standing(&self, asks: NodeId) -> BootstrapState {
         let shared = &self.0.shared;
         shared.new_beside().insert(asks);
-        let Some(group) = shared.group() else { return FoundingState::New { listed: shared.listed.clone() } };
+        let Some(group) = shared.group() else {
+            return BootstrapState::New { listed: shared.listed.clone() };
+        };
         let metrics = self.0.raft.metrics().borrow().clone();
         let members = metrics.membership_config.membership();
         // The first entry names the bootstrapping nodes, and the first leader adds the second.
         if metrics.last_log_index == Some(0) && metrics.last_applied.is_none() {
-            FoundingState::Founding { members: members.nodes().map(|(_, member)| member.clone()).collect() }
+            BootstrapState::Founding { members: members.nodes().map(|(_, member)| member.clone()).collect() }
         } else {
-            FoundingState::Settled { group, voters: members.voter_ids().collect() }
+            BootstrapState::Settled { group, voters: members.voter_ids().collect() }
         }
     }
 }

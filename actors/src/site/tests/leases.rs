@@ -4,9 +4,9 @@
 use tokio::sync::watch;
 
 use super::*;
-use crate::board::Board;
-use crate::node::post::{Post, Role};
-use crate::node::seat::Seat;
+use crate::node::instance_worker::{InstanceWorker, Role};
+use crate::node::membership::SiteMembership;
+use crate::shared_cell::SharedCell;
 
 #[tokio::test(start_paused = true)]
 async fn followers_keep_their_leases_when_the_leader_dies() {
@@ -78,16 +78,17 @@ async fn a_node_that_is_cut_off_while_it_says_that_it_is_back_serves_no_longer_t
     }
     site.group("a").read().await.expect("there is a leader");
     site.wires.split(&["a"], &["b", "c"]);
-    let post = Arc::new(Post {
+    let worker = Arc::new(InstanceWorker {
         instance: "sh.main".into(),
         captured: None,
         directions: Vec::new(),
-        referee: None,
+        resolver: None,
         role: watch::Sender::new(Role::Rest),
-        looked: Board::default(),
+        reach_check: SharedCell::default(),
     });
-    let _seat = Seat::take(site.group("a").clone(), "a", Arc::new(|_| None), std::slice::from_ref(&post));
-    site.until("it serves", || post.is_served()).await;
-    let served = site.until("it rests", || !post.is_served()).await;
+    let _seat =
+        SiteMembership::take(site.group("a").clone(), "a", Arc::new(|_| None), std::slice::from_ref(&worker));
+    site.until("it serves", || worker.is_served()).await;
+    let served = site.until("it rests", || !worker.is_served()).await;
     assert!(served <= Duration::from_millis(1210), "{served:?}");
 }

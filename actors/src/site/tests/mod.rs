@@ -12,10 +12,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use weft_core::site::{CommandVerdict, Facts, Member, NodeFacts, SiteCommand};
+use weft_core::cluster::site::{CommandVerdict, Member, NodeFacts, SiteCommand, SiteFacts};
 
 use super::{Group, GroupArgs, GroupView, RaftDisk, Timing};
-use crate::ports::{Answers, Calls};
+use crate::ports::{CallHandler, Calls};
 use crate::testing::group::{ModelRaftDisk, Wires};
 
 /// Longer than anything may take.
@@ -144,7 +144,7 @@ impl TestSite {
                 nodes.entry(assigned.node.clone()).or_default().serving.insert(instance.clone());
             }
             let instances = BTreeMap::from([("sh.main".to_owned(), std::num::NonZeroU32::MIN)]);
-            Facts { nodes, instances }
+            SiteFacts { nodes, instances }
         }));
     }
 

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use weft_core::delivery::Unit;
-use weft_core::scn::Scn;
-use weft_core::sink::step::{Report, Step};
-use weft_core::time::Micros;
+use weft_core::apply::applier::step::{Report, Step};
+use weft_core::common::scn::Scn;
+use weft_core::common::time::Micros;
+use weft_core::transport::delivery::Unit;
 
 use super::{DirectionTracer, by_transaction};
-use crate::trace::{Fact, Span};
+use crate::trace::{Span, SpanValue};
 
 /// Traces the batches of one shard. The default traces nothing.
 #[derive(Default)]
@@ -149,7 +149,7 @@ impl ShardTrace {
         }
     }
 
-    fn facts(&self, batch: &Batch, outcome: &Result<&Report, &String>) -> Vec<(&'static str, Fact)> {
+    fn facts(&self, batch: &Batch, outcome: &Result<&Report, &String>) -> Vec<(&'static str, SpanValue)> {
         let mut facts = vec![
             ("weft.shard", u64::from(self.shard).into()),
             ("weft.batch.changes", (batch.units as u64).into()),

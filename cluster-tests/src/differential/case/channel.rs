@@ -6,7 +6,7 @@ use super::schema::WRITTEN_AT;
 
 /// In which directions the case's tables are replicated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CaseWays {
+pub enum CaseTopology {
     /// From sh to bj, without conflicts.
     One,
     /// Both ways.
@@ -17,30 +17,30 @@ pub enum CaseWays {
     Mesh,
 }
 
-impl CaseWays {
+impl CaseTopology {
     /// The sides that have the tables.
     pub fn sides(self) -> &'static [Side] {
         match self {
-            CaseWays::One | CaseWays::Two => &Side::ALL[..2],
-            CaseWays::Chain | CaseWays::Mesh => &Side::ALL,
+            CaseTopology::One | CaseTopology::Two => &Side::ALL[..2],
+            CaseTopology::Chain | CaseTopology::Mesh => &Side::ALL,
         }
     }
 
     /// The sides that are sources.
     pub fn sources(self) -> &'static [Side] {
-        if self == CaseWays::One { &[Side::Sh] } else { self.sides() }
+        if self == CaseTopology::One { &[Side::Sh] } else { self.sides() }
     }
 
     /// The longest way of a change.
     pub fn hops(self) -> usize {
-        if self == CaseWays::Chain { 2 } else { 1 }
+        if self == CaseTopology::Chain { 2 } else { 1 }
     }
 
     fn neighbours(self) -> &'static [(Side, Side)] {
         match self {
-            CaseWays::One | CaseWays::Two => &[(Side::Sh, Side::Bj)],
-            CaseWays::Chain => &[(Side::Sh, Side::Bj), (Side::Bj, Side::Gz)],
-            CaseWays::Mesh => &[(Side::Sh, Side::Bj), (Side::Bj, Side::Gz), (Side::Sh, Side::Gz)],
+            CaseTopology::One | CaseTopology::Two => &[(Side::Sh, Side::Bj)],
+            CaseTopology::Chain => &[(Side::Sh, Side::Bj), (Side::Bj, Side::Gz)],
+            CaseTopology::Mesh => &[(Side::Sh, Side::Bj), (Side::Bj, Side::Gz), (Side::Sh, Side::Gz)],
         }
     }
 }
@@ -68,7 +68,7 @@ pub enum Precedence {
 pub struct Channel {
     /// Its name, and that of its tables' schema.
     pub name: &'static str,
-    pub ways: CaseWays,
+    pub ways: CaseTopology,
     /// More lines of its configuration.
     settings: &'static str,
     /// The side that its configuration names to decide by its rule.
@@ -81,45 +81,45 @@ impl Channel {
     /// is the deciding one in some channel, because that affects which version a ruling needs to beat both
     /// rows.
     pub const OF_TWO: &[Channel] = &[
-        Channel::new("one", CaseWays::One, "consistency = 'transaction'"),
-        Channel::new("two", CaseWays::Two, "consistency = 'transaction'"),
-        Channel::new("one_by_row", CaseWays::One, "consistency = 'row'"),
-        Channel::new("two_by_row", CaseWays::Two, "consistency = 'row'"),
-        Channel::new("one_in_lines", CaseWays::One, "ddl = 'ignore'"),
-        Channel::new("two_in_lines", CaseWays::Two, "ddl = 'ignore'"),
-        Channel::new("merged", CaseWays::Two, "conflict = 'merge'").decided_by(Side::Bj),
-        Channel::new("summed", CaseWays::Two, "conflict = 'merge'\nsums = ['summed.*.n']"),
-        Channel::new("sh_first", CaseWays::Two, "")
+        Channel::new("one", CaseTopology::One, "consistency = 'transaction'"),
+        Channel::new("two", CaseTopology::Two, "consistency = 'transaction'"),
+        Channel::new("one_by_row", CaseTopology::One, "consistency = 'row'"),
+        Channel::new("two_by_row", CaseTopology::Two, "consistency = 'row'"),
+        Channel::new("one_in_lines", CaseTopology::One, "ddl = 'ignore'"),
+        Channel::new("two_in_lines", CaseTopology::Two, "ddl = 'ignore'"),
+        Channel::new("merged", CaseTopology::Two, "conflict = 'merge'").decided_by(Side::Bj),
+        Channel::new("summed", CaseTopology::Two, "conflict = 'merge'\nsums = ['summed.*.n']"),
+        Channel::new("sh_first", CaseTopology::Two, "")
             .choosing(Precedence::Sides(&[Side::Sh, Side::Bj]))
             .decided_by(Side::Bj),
-        Channel::new("bj_first", CaseWays::Two, "").choosing(Precedence::Sides(&[Side::Bj, Side::Sh])),
-        Channel::new("first_by_row", CaseWays::Two, "consistency = 'row'")
+        Channel::new("bj_first", CaseTopology::Two, "").choosing(Precedence::Sides(&[Side::Bj, Side::Sh])),
+        Channel::new("first_by_row", CaseTopology::Two, "consistency = 'row'")
             .choosing(Precedence::Sides(&[Side::Bj, Side::Sh])),
-        Channel::new("latest", CaseWays::Two, "").choosing(Precedence::WrittenLast),
-        Channel::new("one_with_ddl", CaseWays::One, "ddl = 'replicate'"),
-        Channel::new("two_with_ddl", CaseWays::Two, "ddl = 'replicate'"),
+        Channel::new("latest", CaseTopology::Two, "").choosing(Precedence::WrittenLast),
+        Channel::new("one_with_ddl", CaseTopology::One, "ddl = 'replicate'"),
+        Channel::new("two_with_ddl", CaseTopology::Two, "ddl = 'replicate'"),
         Channel::new(
             "summed_with_ddl",
-            CaseWays::Two,
+            CaseTopology::Two,
             "ddl = 'replicate'\nconflict = 'merge'\nsums = ['summed_with_ddl.*.n']",
         ),
     ];
     pub const OF_THREE: &[Channel] = &[
-        Channel::new("chain", CaseWays::Chain, ""),
-        Channel::new("mesh", CaseWays::Mesh, ""),
-        Channel::new("chain_with_ddl", CaseWays::Chain, "ddl = 'replicate'"),
-        Channel::new("mesh_with_ddl", CaseWays::Mesh, "ddl = 'replicate'"),
-        Channel::new("summed_mesh", CaseWays::Mesh, "conflict = 'merge'\nsums = ['summed_mesh.*.n']")
+        Channel::new("chain", CaseTopology::Chain, ""),
+        Channel::new("mesh", CaseTopology::Mesh, ""),
+        Channel::new("chain_with_ddl", CaseTopology::Chain, "ddl = 'replicate'"),
+        Channel::new("mesh_with_ddl", CaseTopology::Mesh, "ddl = 'replicate'"),
+        Channel::new("summed_mesh", CaseTopology::Mesh, "conflict = 'merge'\nsums = ['summed_mesh.*.n']")
             .decided_by(Side::Gz),
-        Channel::new("gz_first", CaseWays::Mesh, "")
+        Channel::new("gz_first", CaseTopology::Mesh, "")
             .choosing(Precedence::Sides(&[Side::Gz, Side::Sh, Side::Bj]))
             .decided_by(Side::Gz),
-        Channel::new("latest_mesh", CaseWays::Mesh, "")
+        Channel::new("latest_mesh", CaseTopology::Mesh, "")
             .choosing(Precedence::WrittenLast)
             .decided_by(Side::Bj),
     ];
 
-    const fn new(name: &'static str, ways: CaseWays, settings: &'static str) -> Channel {
+    const fn new(name: &'static str, ways: CaseTopology, settings: &'static str) -> Channel {
         Channel { name, ways, settings, decides: None, precedence: None }
     }
 
@@ -158,12 +158,12 @@ impl Channel {
 
     /// Whether rows and statements come to the target in the order of the only source.
     pub fn orders_ddl(self) -> bool {
-        self.replicates_ddl() && self.ways == CaseWays::One
+        self.replicates_ddl() && self.ways == CaseTopology::One
     }
 
     /// All its directions.
     pub fn directions(self) -> Vec<CaseDirection> {
-        let back = self.forth().filter(|_| self.ways != CaseWays::One);
+        let back = self.forth().filter(|_| self.ways != CaseTopology::One);
         self.forth().chain(back.map(|one| CaseDirection { from: one.to, to: one.from, ..one })).collect()
     }
 
@@ -187,7 +187,7 @@ impl Channel {
         };
         let section = |CaseDirection { name, from, to }| {
             let (from, to) = (from.name(), to.name());
-            let ways = if self.ways == CaseWays::One {
+            let ways = if self.ways == CaseTopology::One {
                 format!("from = '{from}.main'\nto = '{to}.main'\nconflict = 'none'")
             } else {
                 format!("between = ['{from}.main', '{to}.main']")

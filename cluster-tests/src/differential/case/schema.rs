@@ -1,7 +1,7 @@
 //! The tables, columns and keys of a differential test case, and the `ALTER TABLE` statements that change
 //! them.
 
-use super::{CasePart, LeftOut};
+use super::{CasePart, RemovedParts};
 
 /// The column whose values are so large that the smallest packet holds only one of them, without encoding. No
 /// statement sets it to NULL.
@@ -20,7 +20,7 @@ pub struct Table {
     pub primary_key: Vec<usize>,
     pub keys: Vec<CaseKey>,
     /// The keys that a phase drops.
-    pub dropped: LeftOut,
+    pub dropped: RemovedParts,
 }
 
 /// A column.
@@ -105,7 +105,7 @@ impl CaseColumn {
     }
 
     /// Whether it is there in this phase.
-    pub fn in_phase(&self, phase: usize, out: &LeftOut) -> bool {
+    pub fn in_phase(&self, phase: usize, out: &RemovedParts) -> bool {
         self.phases.contains(&phase) && !out.contains(&self.part)
     }
 
@@ -142,7 +142,7 @@ impl CaseKey {
     }
 
     /// None: a column of it is left out, or its parent.
-    fn sql(&self, table: &Table, parent: Option<&str>, out: &LeftOut) -> Option<String> {
+    fn sql(&self, table: &Table, parent: Option<&str>, out: &RemovedParts) -> Option<String> {
         if self.columns.iter().any(|(column, _)| out.contains(&table.columns[*column].part)) {
             return None;
         }
@@ -167,7 +167,7 @@ impl CaseKey {
 
 impl Table {
     /// The statement that creates it, with its columns in their order or the other way round.
-    pub fn create(&self, name: &str, parent: Option<&str>, is_reversed: bool, out: &LeftOut) -> String {
+    pub fn create(&self, name: &str, parent: Option<&str>, is_reversed: bool, out: &RemovedParts) -> String {
         let mut columns: Vec<String> =
             self.columns.iter().filter(|column| column.in_phase(0, out)).map(CaseColumn::sql).collect();
         if is_reversed {
@@ -195,7 +195,7 @@ impl Table {
     }
 
     /// The query of all its rows in the last of so many phases.
-    pub fn select(&self, name: &str, phases: usize, out: &LeftOut) -> String {
+    pub fn select(&self, name: &str, phases: usize, out: &RemovedParts) -> String {
         let last = phases - 1;
         // Left in the tables if the statement that drops it is left out; not looked at then.
         let shown = self.columns.iter().filter(|column| column.in_phase(last, out));
@@ -212,7 +212,7 @@ impl Ddl {
         phase: usize,
         names: &[String],
         is_reversed: bool,
-        out: &LeftOut,
+        out: &RemovedParts,
     ) -> Option<String> {
         let table = &tables[self.table];
         let column = |index: usize| Some(&table.columns[index]).filter(|column| !out.contains(&column.part));

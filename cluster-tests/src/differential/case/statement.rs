@@ -1,6 +1,6 @@
 //! The inserts, updates, deletes and savepoints of a differential test case, and their rendering as SQL.
 
-use super::{Case, CasePart, LeftOut};
+use super::{Case, CasePart, RemovedParts};
 
 /// Makes the table of [`Action::Ballast`], with a row for each server.
 pub const BALLAST: &str = "CREATE TABLE ballast (server INT PRIMARY KEY, turn INT, pad LONGBLOB); \
@@ -17,7 +17,7 @@ pub struct CaseStatement {
 
 /// A value for a column.
 #[derive(Debug, Clone)]
-pub struct Given {
+pub struct ColumnAssignment {
     pub column: usize,
     pub value: String,
 }
@@ -32,13 +32,13 @@ pub enum Action {
         columns: Vec<usize>,
         rows: Vec<(CasePart, Vec<String>)>,
         /// What is set where a row with its key is there.
-        on_duplicate: Vec<Given>,
+        on_duplicate: Vec<ColumnAssignment>,
     },
     Update {
         /// `UPDATE` or `UPDATE IGNORE`.
         verb: &'static str,
         table: usize,
-        set: Vec<Given>,
+        set: Vec<ColumnAssignment>,
         /// With `ORDER BY` and `LIMIT`, if any.
         condition: String,
     },
@@ -70,7 +70,7 @@ impl CaseStatement {
     }
 
     /// As SQL; nothing if all that it writes is left out.
-    pub fn sql(&self, case: &Case, out: &LeftOut, names: &[String]) -> Vec<String> {
+    pub fn sql(&self, case: &Case, out: &RemovedParts, names: &[String]) -> Vec<String> {
         match &self.action {
             Action::Insert { .. } => self.inserts(case, out, names),
             Action::Update { verb, table, set, condition } => {
@@ -111,12 +111,12 @@ impl CaseStatement {
         }
     }
 
-    fn has(&self, case: &Case, out: &LeftOut, table: usize, column: usize) -> bool {
+    fn has(&self, case: &Case, out: &RemovedParts, table: usize, column: usize) -> bool {
         let table = &case.tables[table];
         !out.contains(&table.part) && table.columns[column].in_phase(self.phase, out)
     }
 
-    fn inserts(&self, case: &Case, out: &LeftOut, names: &[String]) -> Vec<String> {
+    fn inserts(&self, case: &Case, out: &RemovedParts, names: &[String]) -> Vec<String> {
         let Action::Insert { verb, table, columns, rows, on_duplicate } = &self.action else {
             return Vec::new();
         };
@@ -144,7 +144,13 @@ impl CaseStatement {
         rows.chunks(together).map(|rows| format!("{head} {}{tail}", rows.join(", "))).collect()
     }
 
-    fn assignments(&self, case: &Case, out: &LeftOut, table: usize, given: &[Given]) -> String {
+    fn assignments(
+        &self,
+        case: &Case,
+        out: &RemovedParts,
+        table: usize,
+        given: &[ColumnAssignment],
+    ) -> String {
         let of = &case.tables[table];
         let is_fixed = |column| of.has_fulltext() && of.primary_key.contains(&column);
         let kept =

@@ -6,12 +6,12 @@ use std::time::Duration;
 use rand::Rng;
 use rand::seq::SliceRandom;
 
-use super::contest::contest;
+use super::concurrent_writes::contest;
 use super::tables::{integer, vast};
-use super::{Dice, is_tight, strains, writes, zone};
+use super::{CaseRandom, complications, has_huge_values, writes, zone};
 use crate::differential::case::schema::{CaseColumn, Ddl, Table, TableChange};
 use crate::differential::case::{
-    Case, CasePhase, CaseRows, CaseWays, Channel, LeftOut, Path, Precedence, Side, Transaction,
+    Case, CasePhase, CaseRows, CaseTopology, Channel, Path, Precedence, RemovedParts, Side, Transaction,
 };
 use crate::servers::Flavour;
 
@@ -106,7 +106,7 @@ fn is_on(family: &ConvertibleTypes, flavours: [Flavour; 2]) -> bool {
     family.only.is_none_or(|only| flavours == [only; 2])
 }
 
-fn column(dice: &mut Dice, name: String, flavours: [Flavour; 2]) -> CaseColumn {
+fn column(dice: &mut CaseRandom, name: String, flavours: [Flavour; 2]) -> CaseColumn {
     let families = FAMILIES.iter().filter(|family| is_on(family, flavours));
     let types: Vec<(&ConvertibleTypes, &str)> =
         families.flat_map(|family| family.types.iter().map(move |one| (family, *one))).collect();
@@ -128,10 +128,10 @@ fn column(dice: &mut Dice, name: String, flavours: [Flavour; 2]) -> CaseColumn {
 
 /// A case of this seed, in one of these channels over servers of these flavours.
 pub fn altered(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case {
-    let mut dice = Dice::new(seed);
+    let mut dice = CaseRandom::new(seed);
     let channel = *dice.one(channels);
     let rows = match channel.ways {
-        CaseWays::One => CaseRows::Own,
+        CaseTopology::One => CaseRows::Own,
         _ if channel.has_sums() && dice.chance(70) => CaseRows::Counted,
         _ if channel.precedence() == Some(Precedence::WrittenLast) || dice.chance(50) => CaseRows::Shared,
         _ => CaseRows::Own,
@@ -141,11 +141,11 @@ pub fn altered(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case 
         integer(&mut dice, "id", "INT NOT NULL", 6),
         integer(&mut dice, "n", channel.definition_of_n(), 5),
     ];
-    let is_wide = !is_tight(seed) && dice.chance(25);
+    let is_wide = !has_huge_values(seed) && dice.chance(25);
     for at in 0..if is_wide { MANY_COLUMNS } else { dice.up_to(COLUMNS_MAX) } {
         columns.push(column(&mut dice, format!("c{at}"), flavours));
     }
-    if is_tight(seed) {
+    if has_huge_values(seed) {
         columns.push(vast(&mut dice));
     }
     let mut primary_key = vec![0];
@@ -154,7 +154,7 @@ pub fn altered(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case 
         columns.push(integer(&mut dice, "owner", "INT NOT NULL", 1));
     }
     let part = dice.part();
-    let table = Table { part, columns, primary_key, keys: Vec::new(), dropped: LeftOut::new() };
+    let table = Table { part, columns, primary_key, keys: Vec::new(), dropped: RemovedParts::new() };
     let mut tables = vec![table];
     let mut altered: Vec<Vec<Ddl>> = vec![Vec::new()];
     altered.extend((1..PHASES).map(|phase| migration(&mut dice, &mut tables[0], phase, channel, flavours)));
@@ -201,7 +201,7 @@ pub fn altered(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case 
     if !old_rows[0].is_empty() && dice.chance(60) {
         phases[0].writes = Default::default();
     }
-    strains::strain(&mut dice, &mut phases, channel.ways);
+    complications::add_complications(&mut dice, &mut phases, channel.ways);
     // Few: while they linger no row meets an `ALTER` on its way.
     for phase in phases.iter_mut().filter(|phase| phase.early < phase.order.len() && !phase.unread) {
         phase.lingers = dice.chance(15);
@@ -210,7 +210,7 @@ pub fn altered(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case 
     if rows != CaseRows::Own && !channel.replicates_ddl() && dice.chance(50) {
         phases.extend(dropped_in_any_order(&mut dice, &mut tables, rows, channel));
     }
-    if is_tight(seed) {
+    if has_huge_values(seed) {
         phases.iter_mut().flat_map(|phase| &mut phase.writes).for_each(|all| all.truncate(TRANSACTIONS_MAX));
     }
     let (zone, has_own_column) = (zone(seed), dice.has_own_column(channel));
@@ -232,7 +232,7 @@ pub fn altered(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case 
 
 /// A last phase, in which each side writes when it has dropped some of several columns; None: there are not several.
 fn dropped_in_any_order(
-    dice: &mut Dice,
+    dice: &mut CaseRandom,
     tables: &mut [Table],
     rows: CaseRows,
     channel: Channel,
@@ -266,7 +266,7 @@ fn dropped_in_any_order(
 
 /// The statements that alter the table for a phase.
 fn migration(
-    dice: &mut Dice,
+    dice: &mut CaseRandom,
     table: &mut Table,
     phase: usize,
     channel: Channel,
@@ -278,7 +278,7 @@ fn migration(
     let Some(first) = ddl(dice, table, phase, channel, flavours) else { return Vec::new() };
     let second = match first.change {
         // The target knows only a column's present default, and nobody sees it give a name away.
-        _ if channel.ways == CaseWays::One && !channel.orders_ddl() => None,
+        _ if channel.ways == CaseTopology::One && !channel.orders_ddl() => None,
         _ if channel.orders_ddl() && dice.chance(15) => Some(TableChange::Truncate),
         TableChange::AddColumn(at) => another_default(dice, table, at),
         TableChange::DropColumn(at) | TableChange::Rename(at) if dice.chance(40) => {
@@ -291,7 +291,7 @@ fn migration(
 }
 
 /// Drops a column, and gives most of the others another type.
-fn retyping(dice: &mut Dice, table: &mut Table, phase: usize, channel: Channel) -> Vec<Ddl> {
+fn retyping(dice: &mut CaseRandom, table: &mut Table, phase: usize, channel: Channel) -> Vec<Ddl> {
     let mut changes = vec![drop_one(dice, table, phase)];
     for at in free_columns(table, phase) {
         if dice.chance(70) {
@@ -303,7 +303,7 @@ fn retyping(dice: &mut Dice, table: &mut Table, phase: usize, channel: Channel) 
 
 /// What a side writes while its table is that of a phase.
 fn transactions(
-    dice: &mut Dice,
+    dice: &mut CaseRandom,
     tables: &[Table],
     rows: CaseRows,
     side: Side,
@@ -335,7 +335,7 @@ fn free_columns(table: &Table, phase: usize) -> Vec<usize> {
 }
 
 fn ddl(
-    dice: &mut Dice,
+    dice: &mut CaseRandom,
     table: &mut Table,
     phase: usize,
     channel: Channel,
@@ -359,14 +359,14 @@ fn ddl(
     Some(Ddl { part: dice.part(), table: 0, change })
 }
 
-fn drop_one(dice: &mut Dice, table: &mut Table, phase: usize) -> TableChange {
+fn drop_one(dice: &mut CaseRandom, table: &mut Table, phase: usize) -> TableChange {
     let at = *dice.one(&free_columns(table, phase));
     table.columns[at].phases.end = phase;
     TableChange::DropColumn(at)
 }
 
 fn add(
-    dice: &mut Dice,
+    dice: &mut CaseRandom,
     table: &mut Table,
     name: String,
     phase: usize,
@@ -390,7 +390,7 @@ fn takes_default(column: &CaseColumn) -> bool {
 }
 
 /// As migrations do: a column is added with one default for the rows that are there, and gets another for new ones.
-fn another_default(dice: &mut Dice, table: &Table, at: usize) -> Option<TableChange> {
+fn another_default(dice: &mut CaseRandom, table: &Table, at: usize) -> Option<TableChange> {
     let column = &table.columns[at];
     (takes_default(column) && dice.chance(60)).then(|| {
         let default = if dice.chance(50) { "NULL".to_owned() } else { dice.one(&column.values).clone() };
@@ -401,14 +401,14 @@ fn another_default(dice: &mut Dice, table: &Table, at: usize) -> Option<TableCha
 /// Another type of the column's family; once a column, so that what the new type alone holds stays. None where the channel may
 /// have brought it under another's name, while a side wrote that one's values: they are of another family.
 fn modify(
-    dice: &mut Dice,
+    dice: &mut CaseRandom,
     table: &mut Table,
     at: usize,
     phase: usize,
     channel: Channel,
 ) -> Option<TableChange> {
     let has_taken_a_name = channel.replicates_ddl()
-        && channel.ways != CaseWays::One
+        && channel.ways != CaseTopology::One
         && table.columns[..at].iter().any(|other| other.name == table.columns[at].name);
     let column = &mut table.columns[at];
     let family = FAMILIES.iter().find(|family| {
@@ -460,7 +460,7 @@ mod tests {
     #[test]
     fn the_middle_of_a_chain_has_a_column_less_and_another_type_than_an_end_with_all_kinds_of_types() {
         let chain = &Channel::OF_THREE[..1];
-        assert_eq!(chain[0].ways, CaseWays::Chain);
+        assert_eq!(chain[0].ways, CaseTopology::Chain);
         let is_drop = |ddl: &Ddl| matches!(ddl.change, TableChange::DropColumn(_));
         let is_ahead = |phase: &CasePhase| {
             let (early, late) = phase.order.split_at(phase.early);

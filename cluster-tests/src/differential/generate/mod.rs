@@ -1,8 +1,8 @@
 //! Generates a random differential test case from a seed: its channel, tables, DDL and writes.
 
 mod alters;
-mod contest;
-mod strains;
+mod complications;
+mod concurrent_writes;
 mod tables;
 mod writes;
 
@@ -14,7 +14,7 @@ use rand::{Rng, SeedableRng};
 
 pub use alters::altered;
 
-use super::case::{Case, CasePart, CasePhase, CaseRows, CaseWays, Channel, Path, Side};
+use super::case::{Case, CasePart, CasePhase, CaseRows, CaseTopology, Channel, Path, Side};
 use crate::servers::Flavour;
 
 /// How many tables, phases and transactions a case has at most. Small: a case is to take a fraction of
@@ -22,19 +22,19 @@ use crate::servers::Flavour;
 const TABLES_MAX: usize = 2;
 const PHASES_MAX: usize = 3;
 const TRANSACTIONS_MAX: usize = 12;
-/// One in this many seeds gives a case with [very large values](Case::is_tight), which takes as long as ten
+/// One in this many seeds gives a case with [very large values](Case::has_huge_values), which takes as long as ten
 /// others.
 const SEEDS_A_TIGHT_CASE: u64 = 61;
 
 /// The source of all choices of a case.
-struct Dice {
+struct CaseRandom {
     random: StdRng,
     parts: u32,
 }
 
-impl Dice {
-    fn new(seed: u64) -> Dice {
-        Dice { random: StdRng::seed_from_u64(seed), parts: 0 }
+impl CaseRandom {
+    fn new(seed: u64) -> CaseRandom {
+        CaseRandom { random: StdRng::seed_from_u64(seed), parts: 0 }
     }
 
     fn part(&mut self) -> CasePart {
@@ -55,7 +55,7 @@ impl Dice {
     }
 
     fn has_own_column(&mut self, channel: Channel) -> bool {
-        channel.ways == CaseWays::One && !channel.replicates_ddl() && self.chance(40)
+        channel.ways == CaseTopology::One && !channel.replicates_ddl() && self.chance(40)
     }
 
     /// In which the sides alter their tables. A statement that is to be replicated is run at a source.
@@ -72,19 +72,19 @@ fn zone(seed: u64) -> &'static str {
     ["+00:00", "+08:00", "-03:30"][(seed % 3) as usize]
 }
 
-fn is_tight(seed: u64) -> bool {
+fn has_huge_values(seed: u64) -> bool {
     seed.is_multiple_of(SEEDS_A_TIGHT_CASE)
 }
 
 /// The case of this seed, in one of these channels over servers of these flavours. The same seed gives the same case.
 pub fn case(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case {
-    let mut dice = Dice::new(seed);
+    let mut dice = CaseRandom::new(seed);
     let channel = *dice.one(channels);
     let ways = channel.ways;
     let path = *dice.one(&[Path::Replay, Path::Sql]);
     let mut tables: Vec<_> =
         (0..dice.up_to(TABLES_MAX)).map(|_| tables::table(&mut dice, channel, flavours)).collect();
-    if is_tight(seed) {
+    if has_huge_values(seed) {
         tables[0].columns.push(tables::vast(&mut dice));
     }
     tables::relate(&mut dice, &mut tables, flavours);
@@ -99,7 +99,7 @@ pub fn case(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case {
         if dice.chance(30) { std::slice::from_ref(dice.one(ways.sources())) } else { ways.sources() };
     let phases = altered.into_iter().enumerate().map(|(phase, ddl)| {
         // A row that is on its way while columns come and go ends alike only where nobody else writes.
-        let quiet = ways != CaseWays::One || ddl.iter().any(tables::needs_quiet) || dice.chance(50);
+        let quiet = ways != CaseTopology::One || ddl.iter().any(tables::needs_quiet) || dice.chance(50);
         let order = dice.order(channel);
         let mut writes = Side::ALL.map(|_| Vec::new());
         for side in writers {
@@ -123,7 +123,7 @@ pub fn case(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case {
     });
     let mut phases: Vec<CasePhase> = phases.collect();
     let old_rows = writes::old_rows(&mut dice, &tables, CaseRows::Shared, ways);
-    strains::strain(&mut dice, &mut phases, ways);
+    complications::add_complications(&mut dice, &mut phases, ways);
     // Rows are then read with the keys that the next `ALTER` has left, and written to a table that is still without it.
     for phase in phases.iter_mut().rev().skip(1).filter(|phase| phase.killed.is_none()) {
         phase.unread = channel.orders_ddl() && dice.chance(50);
@@ -144,18 +144,18 @@ pub fn case(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case {
         phases,
         parts: dice.parts,
     };
-    contest::contest(&mut dice, case)
+    concurrent_writes::contest(&mut dice, case)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::differential::case::LeftOut;
+    use crate::differential::case::RemovedParts;
     use crate::differential::case::schema::Table;
 
     const MARIADB: [Flavour; 2] = [Flavour::MariaDb; 2];
 
-    fn text(case: &Case, out: &LeftOut) -> Vec<String> {
+    fn text(case: &Case, out: &RemovedParts) -> Vec<String> {
         let names: Vec<String> = (0..case.tables.len()).map(|table| format!("t{table}")).collect();
         let phases = 0..case.phases.len();
         phases
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn a_seed_gives_the_same_case_again_and_another_one_another() {
-        let of = |seed| text(&case(seed, Channel::OF_TWO, MARIADB), &LeftOut::new());
+        let of = |seed| text(&case(seed, Channel::OF_TWO, MARIADB), &RemovedParts::new());
         assert_eq!(of(1), of(1));
         assert_ne!(of(1), of(2));
     }
@@ -176,8 +176,8 @@ mod tests {
     fn a_case_without_any_of_its_parts_is_empty() {
         for seed in 0..50 {
             let case = case(seed, Channel::OF_TWO, MARIADB);
-            let all: LeftOut = case.parts_from_large_to_small().into_iter().flatten().collect();
-            assert!(!text(&case, &LeftOut::new()).is_empty());
+            let all: RemovedParts = case.parts_from_large_to_small().into_iter().flatten().collect();
+            assert!(!text(&case, &RemovedParts::new()).is_empty());
             assert_eq!(text(&case, &all), Vec::<String>::new());
         }
     }
@@ -185,7 +185,7 @@ mod tests {
     #[test]
     fn all_kinds_of_cases_are_drawn() {
         let cases: Vec<Case> = (0..400).map(|seed| case(seed, Channel::OF_TWO, MARIADB)).collect();
-        let all: String = cases.iter().flat_map(|case| text(case, &LeftOut::new())).collect();
+        let all: String = cases.iter().flat_map(|case| text(case, &RemovedParts::new())).collect();
         for word in [
             "REPLACE",
             "ON DUPLICATE",
@@ -222,6 +222,6 @@ mod tests {
         assert!(cases.iter().any(alters_searched));
         assert!(cases.iter().any(|case| case.writer() == Some(Side::Bj)));
         assert!(cases.iter().any(|case| case.writer().is_none()));
-        assert!(cases.iter().any(Case::is_tight) && cases.iter().any(|case| case.has_own_column));
+        assert!(cases.iter().any(Case::has_huge_values) && cases.iter().any(|case| case.has_own_column));
     }
 }

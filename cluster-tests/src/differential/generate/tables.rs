@@ -3,9 +3,9 @@
 
 use rand::Rng;
 
-use super::Dice;
+use super::CaseRandom;
 use crate::differential::case::schema::{CaseColumn, CaseKey, Ddl, KeyKind, Table, TableChange, VAST};
-use crate::differential::case::{CaseWays, Channel, LeftOut};
+use crate::differential::case::{CaseTopology, Channel, RemovedParts};
 use crate::servers::Flavour;
 use crate::types;
 
@@ -50,7 +50,7 @@ fn pool(flavours: [Flavour; 2], keyed: bool) -> Vec<&'static types::TypeColumn> 
         .collect()
 }
 
-fn column(dice: &mut Dice, name: String, of: &types::TypeColumn) -> CaseColumn {
+fn column(dice: &mut CaseRandom, name: String, of: &types::TypeColumn) -> CaseColumn {
     let shown = of.shown(&name);
     // Short values: what a case is about is not their length.
     let values = of.values.iter().filter(|value| !value.contains("REPEAT"));
@@ -70,7 +70,7 @@ fn column(dice: &mut Dice, name: String, of: &types::TypeColumn) -> CaseColumn {
     }
 }
 
-pub(super) fn integer(dice: &mut Dice, name: &str, definition: &str, most: i32) -> CaseColumn {
+pub(super) fn integer(dice: &mut CaseRandom, name: &str, definition: &str, most: i32) -> CaseColumn {
     CaseColumn {
         part: dice.part(),
         name: name.to_owned(),
@@ -84,7 +84,7 @@ pub(super) fn integer(dice: &mut Dice, name: &str, definition: &str, most: i32) 
 }
 
 /// Draws a table.
-pub(super) fn table(dice: &mut Dice, channel: Channel, flavours: [Flavour; 2]) -> Table {
+pub(super) fn table(dice: &mut CaseRandom, channel: Channel, flavours: [Flavour; 2]) -> Table {
     let part = dice.part();
     let mut columns =
         vec![integer(dice, "id", "INT NOT NULL", IDS), integer(dice, "n", channel.definition_of_n(), 5)];
@@ -119,7 +119,7 @@ pub(super) fn table(dice: &mut Dice, channel: Channel, flavours: [Flavour; 2]) -
         columns.push(words(dice));
     }
     // Two ways such a table is refused.
-    if channel.ways == CaseWays::One && dice.chance(15) {
+    if channel.ways == CaseTopology::One && dice.chance(15) {
         columns.push(text(dice, "start"));
         keys.push(CaseKey {
             part: dice.part(),
@@ -127,11 +127,11 @@ pub(super) fn table(dice: &mut Dice, channel: Channel, flavours: [Flavour; 2]) -
             columns: vec![(columns.len() - 1, Some(3))],
         });
     }
-    Table { part, columns, primary_key, keys, dropped: LeftOut::new() }
+    Table { part, columns, primary_key, keys, dropped: RemovedParts::new() }
 }
 
 /// Has rows of the last table name rows of the first, which may be the same.
-pub(super) fn relate(dice: &mut Dice, tables: &mut [Table], flavours: [Flavour; 2]) {
+pub(super) fn relate(dice: &mut CaseRandom, tables: &mut [Table], flavours: [Flavour; 2]) {
     // Older servers do not log what these do, and take them for comments.
     const ACTIONS: [&str; 3] = [
         "",
@@ -151,7 +151,7 @@ pub(super) fn relate(dice: &mut Dice, tables: &mut [Table], flavours: [Flavour; 
 }
 
 /// Longer than what a server reads or writes at once.
-fn large(dice: &mut Dice) -> CaseColumn {
+fn large(dice: &mut CaseRandom) -> CaseColumn {
     let values =
         ["REPEAT('x', 1200000)", "REPEAT(X'00FF', 900000)", "CONCAT(REPEAT('é', 600000), 'n')", "''"];
     CaseColumn {
@@ -167,7 +167,7 @@ fn large(dice: &mut Dice) -> CaseColumn {
 }
 
 /// Most of its values are short: each change of a row logs them twice.
-pub(super) fn vast(dice: &mut Dice) -> CaseColumn {
+pub(super) fn vast(dice: &mut CaseRandom) -> CaseColumn {
     let long =
         ["REPEAT('x', 800000)", "REPEAT(X'00FF', 750000)", "REPEAT('é', 1100000)", "REPEAT('y', 3500000)"];
     let short = ('a'..='h').map(|letter| format!("'{letter}'"));
@@ -181,7 +181,7 @@ pub(super) fn vast(dice: &mut Dice) -> CaseColumn {
 }
 
 /// It is shown with what the index finds.
-fn words(dice: &mut Dice) -> CaseColumn {
+fn words(dice: &mut CaseRandom) -> CaseColumn {
     CaseColumn {
         definition: format!("VARCHAR(20), FULLTEXT ({WORDS})"),
         values: ["'apple'", "'pear'", "'apple pear'", "''"].map(str::to_owned).to_vec(),
@@ -202,7 +202,7 @@ pub(super) fn distrust_index(altered: &mut Table, flavours: [Flavour; 2]) {
 }
 
 /// A limit of `n` or of the code: each side's change may keep it, and both together break it.
-fn check(dice: &mut Dice, columns: &mut Vec<CaseColumn>) -> CaseKey {
+fn check(dice: &mut CaseRandom, columns: &mut Vec<CaseColumn>) -> CaseKey {
     let limited = columns.iter().position(|column| column.name == CODE).filter(|_| dice.chance(50));
     let mut most = integer(dice, "most", "INT", 9);
     most.values.drain(..3);
@@ -211,7 +211,7 @@ fn check(dice: &mut Dice, columns: &mut Vec<CaseColumn>) -> CaseKey {
     CaseKey { part: dice.part(), kind: KeyKind::Check, columns }
 }
 
-fn text(dice: &mut Dice, name: &str) -> CaseColumn {
+fn text(dice: &mut CaseRandom, name: &str) -> CaseColumn {
     let values = ["NULL", "'abc'", "'abcd'", "'ABC'", "'xyz 1'", "'xyz 2'", "'é'", "''"];
     CaseColumn {
         part: dice.part(),
@@ -226,7 +226,7 @@ fn text(dice: &mut Dice, name: &str) -> CaseColumn {
 }
 
 /// The id alone, or a column of any type that a key may have, before, behind or without it.
-fn primary_key(dice: &mut Dice, columns: &mut Vec<CaseColumn>, flavours: [Flavour; 2]) -> Vec<usize> {
+fn primary_key(dice: &mut CaseRandom, columns: &mut Vec<CaseColumn>, flavours: [Flavour; 2]) -> Vec<usize> {
     if dice.chance(40) {
         return vec![0];
     }
@@ -239,7 +239,7 @@ fn primary_key(dice: &mut Dice, columns: &mut Vec<CaseColumn>, flavours: [Flavou
 }
 
 /// Over one or two columns that may be NULL.
-fn unique_key(dice: &mut Dice, columns: &mut Vec<CaseColumn>, flavours: [Flavour; 2]) -> CaseKey {
+fn unique_key(dice: &mut CaseRandom, columns: &mut Vec<CaseColumn>, flavours: [Flavour; 2]) -> CaseKey {
     let of = *dice.one(&pool(flavours, true));
     let column = column(dice, "u".to_owned(), of);
     columns.push(column);
@@ -251,7 +251,7 @@ fn unique_key(dice: &mut Dice, columns: &mut Vec<CaseColumn>, flavours: [Flavour
 }
 
 /// An index that is no rule, over a beginning of a text or over numbers.
-fn index(dice: &mut Dice, columns: &[CaseColumn]) -> CaseKey {
+fn index(dice: &mut CaseRandom, columns: &[CaseColumn]) -> CaseKey {
     let texts = (2..columns.len()).filter(|at| columns[*at].definition.contains("VARCHAR(60) COLLATE"));
     let texts: Vec<usize> = texts.collect();
     let columns = match texts.first() {
@@ -262,7 +262,12 @@ fn index(dice: &mut Dice, columns: &[CaseColumn]) -> CaseKey {
 }
 
 /// Draws how a table is altered at the beginning of a phase.
-pub(super) fn ddl(dice: &mut Dice, tables: &mut [Table], phase: usize, flavours: [Flavour; 2]) -> Vec<Ddl> {
+pub(super) fn ddl(
+    dice: &mut CaseRandom,
+    tables: &mut [Table],
+    phase: usize,
+    flavours: [Flavour; 2],
+) -> Vec<Ddl> {
     let table = dice.random.random_range(0..tables.len());
     let change = match dice.random.random_range(0..100) {
         0..40 => Some(add(dice, &mut tables[table], phase, flavours)),
@@ -283,7 +288,7 @@ pub(super) fn needs_quiet(ddl: &Ddl) -> bool {
 }
 
 /// A column whose value in the rows that are there is the same at both sides.
-fn add(dice: &mut Dice, table: &mut Table, phase: usize, flavours: [Flavour; 2]) -> TableChange {
+fn add(dice: &mut CaseRandom, table: &mut Table, phase: usize, flavours: [Flavour; 2]) -> TableChange {
     let plain = |definition: &str| {
         !["AS (", "DEFAULT", "UNIQUE", "TIMESTAMP"].iter().any(|word| definition.contains(word))
     };
@@ -313,7 +318,7 @@ fn free<'a>(table: &'a Table, phase: usize) -> impl Iterator<Item = usize> + 'a 
     (2..table.columns.len()).filter(move |at| !keyed(*at) && there(*at))
 }
 
-fn drop_column(dice: &mut Dice, table: &mut Table, phase: usize) -> Option<TableChange> {
+fn drop_column(dice: &mut CaseRandom, table: &mut Table, phase: usize) -> Option<TableChange> {
     let free: Vec<usize> = free(table, phase).collect();
     if free.is_empty() {
         return None;
@@ -323,7 +328,7 @@ fn drop_column(dice: &mut Dice, table: &mut Table, phase: usize) -> Option<Table
     Some(TableChange::DropColumn(at))
 }
 
-fn drop_key(dice: &mut Dice, table: &mut Table) -> Option<TableChange> {
+fn drop_key(dice: &mut CaseRandom, table: &mut Table) -> Option<TableChange> {
     let free: Vec<&CaseKey> = table
         .keys
         .iter()

@@ -2,18 +2,18 @@
 
 use rand::Rng;
 
-use super::Dice;
+use super::CaseRandom;
 use super::tables::{CODE, IDS, LARGE};
 use crate::differential::case::schema::{Table, VAST};
-use crate::differential::case::statement::{Action, CaseStatement, Given};
-use crate::differential::case::{CasePart, CaseRows, CaseWays, Side, Transaction, TransactionEnd};
+use crate::differential::case::statement::{Action, CaseStatement, ColumnAssignment};
+use crate::differential::case::{CasePart, CaseRows, CaseTopology, Side, Transaction, TransactionEnd};
 
 const STATEMENTS_MAX: usize = 5;
 const BULK_ROWS: usize = 60;
 const OLD_ROWS_MAX: usize = 12;
 
 /// Draws a transaction of a phase.
-pub(super) fn transaction(dice: &mut Dice, tables: &[Table], phase: usize) -> Transaction {
+pub(super) fn transaction(dice: &mut CaseRandom, tables: &[Table], phase: usize) -> Transaction {
     let part = dice.part();
     let end = match dice.random.random_range(0..100) {
         0..45 => TransactionEnd::Each,
@@ -40,10 +40,10 @@ pub(super) fn transaction(dice: &mut Dice, tables: &[Table], phase: usize) -> Tr
 
 /// Draws the rows that the tables have before anything is logged.
 pub(super) fn old_rows(
-    dice: &mut Dice,
+    dice: &mut CaseRandom,
     tables: &[Table],
     whose: CaseRows,
-    ways: CaseWays,
+    ways: CaseTopology,
 ) -> [Vec<CaseStatement>; 3] {
     let are_any = dice.chance(60);
     Side::ALL.map(|side| {
@@ -66,18 +66,18 @@ pub(super) fn old_rows(
 }
 
 /// Counts up in some rows of the first table: a count that is lost stays so, where another write would be overwritten.
-pub(super) fn count_up(dice: &mut Dice, phase: usize) -> Transaction {
-    let set = vec![Given { column: 1, value: "IFNULL(n, 0) + 1".to_owned() }];
+pub(super) fn count_up(dice: &mut CaseRandom, phase: usize) -> Transaction {
+    let set = vec![ColumnAssignment { column: 1, value: "IFNULL(n, 0) + 1".to_owned() }];
     update_some(dice, set, phase)
 }
 
 /// Sets one column of the first table, and no other, in some rows.
-pub(super) fn set_alone(dice: &mut Dice, of: &Table, column: usize, phase: usize) -> Transaction {
-    let set = vec![Given { column, value: value(dice, of, column, phase) }];
+pub(super) fn set_alone(dice: &mut CaseRandom, of: &Table, column: usize, phase: usize) -> Transaction {
+    let set = vec![ColumnAssignment { column, value: value(dice, of, column, phase) }];
     update_some(dice, set, phase)
 }
 
-fn update_some(dice: &mut Dice, set: Vec<Given>, phase: usize) -> Transaction {
+fn update_some(dice: &mut CaseRandom, set: Vec<ColumnAssignment>, phase: usize) -> Transaction {
     let condition = format!("id % 3 = {} ORDER BY id LIMIT 4", dice.random.random_range(0..3));
     let action = Action::Update { verb: "UPDATE", table: 0, set, condition };
     let statements = vec![CaseStatement { part: dice.part(), phase, action }];
@@ -85,18 +85,19 @@ fn update_some(dice: &mut Dice, set: Vec<Given>, phase: usize) -> Transaction {
 }
 
 /// Adds to `n` in some rows of the first table, whether they are there or not, and sets other columns beside it or alone.
-pub(super) fn upserts(dice: &mut Dice, of: &Table, phase: usize) -> Transaction {
-    let statement = |dice: &mut Dice| {
+pub(super) fn upserts(dice: &mut CaseRandom, of: &Table, phase: usize) -> Transaction {
+    let statement = |dice: &mut CaseRandom| {
         let mut columns = writable(of, phase);
         columns.retain(|column| *column < 2 || dice.chance(40));
         let rows = rows(dice, of, &columns, phase, 1);
         let values = &rows[0].1;
-        let mut set: Vec<Given> =
-            (2..columns.len()).map(|at| Given { column: columns[at], value: values[at].clone() }).collect();
+        let mut set: Vec<ColumnAssignment> = (2..columns.len())
+            .map(|at| ColumnAssignment { column: columns[at], value: values[at].clone() })
+            .collect();
         let action = if dice.chance(25) {
             Action::Update { verb: "UPDATE", table: 0, set, condition: format!("id = {}", values[0]) }
         } else {
-            set.push(Given { column: 1, value: format!("n + {}", values[1]) });
+            set.push(ColumnAssignment { column: 1, value: format!("n + {}", values[1]) });
             Action::Insert { verb: "INSERT", table: 0, columns, rows, on_duplicate: set }
         };
         CaseStatement { part: dice.part(), phase, action }
@@ -132,7 +133,7 @@ pub(super) fn keep_to_own_rows<'a>(
     }
 }
 
-fn action(dice: &mut Dice, tables: &[Table], phase: usize, end: TransactionEnd) -> Action {
+fn action(dice: &mut CaseRandom, tables: &[Table], phase: usize, end: TransactionEnd) -> Action {
     let table = dice.random.random_range(0..tables.len());
     let of = &tables[table];
     match dice.random.random_range(0..100) {
@@ -154,14 +155,14 @@ fn writable(table: &Table, phase: usize) -> Vec<usize> {
     (0..table.columns.len()).filter(writable).collect()
 }
 
-fn value(dice: &mut Dice, table: &Table, column: usize, phase: usize) -> String {
+fn value(dice: &mut CaseRandom, table: &Table, column: usize, phase: usize) -> String {
     let of = &table.columns[column];
     let nullable = !of.definition.contains("NOT NULL") && of.name != VAST;
     if nullable && dice.chance(12) { "NULL".to_owned() } else { dice.one(of.values_in(phase)).clone() }
 }
 
 fn rows(
-    dice: &mut Dice,
+    dice: &mut CaseRandom,
     table: &Table,
     columns: &[usize],
     phase: usize,
@@ -175,7 +176,7 @@ fn rows(
         .collect()
 }
 
-fn insert(dice: &mut Dice, of: &Table, table: usize, phase: usize) -> Action {
+fn insert(dice: &mut CaseRandom, of: &Table, table: usize, phase: usize) -> Action {
     let all = writable(of, phase);
     let needed = |column: &usize| *column < 2 || of.primary_key.contains(column);
     let columns: Vec<usize> =
@@ -192,7 +193,7 @@ fn insert(dice: &mut Dice, of: &Table, table: usize, phase: usize) -> Action {
 }
 
 /// As a load of a file does it: many rows at once, at ids that others write less.
-fn bulk(dice: &mut Dice, of: &Table, table: usize, phase: usize) -> Action {
+fn bulk(dice: &mut CaseRandom, of: &Table, table: usize, phase: usize) -> Action {
     let mut columns = writable(of, phase);
     columns.retain(|column| ![LARGE, VAST].contains(&of.columns[*column].name.as_str()));
     let mut rows = rows(dice, of, &columns, phase, BULK_ROWS);
@@ -205,9 +206,9 @@ fn bulk(dice: &mut Dice, of: &Table, table: usize, phase: usize) -> Action {
 }
 
 /// Assignments to some of these columns.
-fn set(dice: &mut Dice, of: &Table, columns: &[usize], phase: usize) -> Vec<Given> {
+fn set(dice: &mut CaseRandom, of: &Table, columns: &[usize], phase: usize) -> Vec<ColumnAssignment> {
     let count = dice.up_to(3);
-    let mut set: Vec<Given> = Vec::new();
+    let mut set: Vec<ColumnAssignment> = Vec::new();
     for _ in 0..count {
         let column = *dice.one(columns);
         if set.iter().all(|given| given.column != column) {
@@ -215,13 +216,13 @@ fn set(dice: &mut Dice, of: &Table, columns: &[usize], phase: usize) -> Vec<Give
                 1 if dice.chance(60) => "n + 1".to_owned(),
                 _ => value(dice, of, column, phase),
             };
-            set.push(Given { column, value });
+            set.push(ColumnAssignment { column, value });
         }
     }
     set
 }
 
-fn update(dice: &mut Dice, of: &Table, table: usize, phase: usize) -> Action {
+fn update(dice: &mut CaseRandom, of: &Table, table: usize, phase: usize) -> Action {
     let columns: Vec<usize> = writable(of, phase)
         .into_iter()
         .filter(|column| dice.chance(30) || !of.primary_key.contains(column))
@@ -234,14 +235,14 @@ fn update(dice: &mut Dice, of: &Table, table: usize, phase: usize) -> Action {
 }
 
 /// Ids go up or down by one, each making place for the next.
-fn move_ids(dice: &mut Dice, table: usize) -> Action {
+fn move_ids(dice: &mut CaseRandom, table: usize) -> Action {
     let (value, order) = *dice.one(&[("id + 1", "DESC"), ("id - 1", "ASC"), ("id + 40", "ASC")]);
     let condition = format!("{} ORDER BY id {order}", condition(dice));
-    let set = vec![Given { column: 0, value: value.to_owned() }];
+    let set = vec![ColumnAssignment { column: 0, value: value.to_owned() }];
     Action::Update { verb: "UPDATE", table, set, condition }
 }
 
-fn swap(dice: &mut Dice, of: &Table, table: usize, end: TransactionEnd) -> Option<Action> {
+fn swap(dice: &mut CaseRandom, of: &Table, table: usize, end: TransactionEnd) -> Option<Action> {
     let column = of.columns.iter().position(|column| column.name == CODE)?;
     let (a, b) = (dice.random.random_range(0..IDS), dice.random.random_range(0..IDS));
     (end != TransactionEnd::Each && a != b && !of.has_fulltext()).then_some(Action::Swap {
@@ -251,7 +252,7 @@ fn swap(dice: &mut Dice, of: &Table, table: usize, end: TransactionEnd) -> Optio
     })
 }
 
-fn condition(dice: &mut Dice) -> String {
+fn condition(dice: &mut CaseRandom) -> String {
     let id = dice.random.random_range(0..IDS);
     match dice.random.random_range(0..100) {
         0..60 => format!("id = {id}"),
@@ -262,7 +263,7 @@ fn condition(dice: &mut Dice) -> String {
 }
 
 /// Some rows are to be the first of those that it finds.
-fn limited(dice: &mut Dice) -> String {
+fn limited(dice: &mut CaseRandom) -> String {
     let condition = condition(dice);
     if dice.chance(75) {
         return condition;

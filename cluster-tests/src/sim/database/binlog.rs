@@ -5,20 +5,20 @@ pub mod ddl;
 
 use std::collections::BTreeSet;
 
-use weft_core::filter::verdict::Verdict;
-use weft_core::gtid::MariaDbGtid;
-use weft_core::key_hash::KeyHash;
-use weft_core::mark::{Epoch, Mark};
-use weft_core::scn::LogPosition;
-use weft_core::sink::merge::Credit;
-use weft_core::sink::step::ConflictRecord;
-use weft_core::time::Micros;
-use weft_core::version::Version;
+use weft_core::apply::applier::merge::Credit;
+use weft_core::apply::applier::step::ConflictRecord;
+use weft_core::capture::mark::{Epoch, Mark};
+use weft_core::common::gtid::MariaDbGtid;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::LogPosition;
+use weft_core::common::time::Micros;
+use weft_core::common::version::Version;
+use weft_core::transport::filter::verdict::Verdict;
 
 use self::conflict_log::ConflictLogWrite;
 use self::ddl::{AddIndex, HoldingWrite};
-use super::{Database, Denied, MarkId, SessionId};
-use crate::sim::row::{Row, RowPlace, TableId};
+use super::{Database, MarkId, SessionId, StatementFailure};
+use crate::sim::row::{ModelRowId, Row, TableId};
 
 /// What a transaction left in the binlog, in order.
 #[derive(Debug, Clone, PartialEq)]
@@ -42,9 +42,9 @@ pub enum BinlogEvent {
         after: Option<Row>,
     },
     /// The row got a record in `weft.orphan`.
-    Orphan(RowPlace),
+    Orphan(ModelRowId),
     /// The row was put into the conflict log, because its parent is gone.
-    LostWithParent(RowPlace),
+    LostWithParent(ModelRowId),
     /// A repair has restated the row that this mark carries.
     Restated(Mark),
     Heartbeat(Micros),
@@ -64,7 +64,7 @@ pub enum BinlogEvent {
 
 /// A transaction of the binlog.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Logged {
+pub struct LoggedTransaction {
     pub gtid: MariaDbGtid,
     /// The position after it.
     pub end: LogPosition,
@@ -76,7 +76,7 @@ pub struct Logged {
     pub foreign: bool,
 }
 
-impl Logged {
+impl LoggedTransaction {
     /// When its last statement began: now and then an application commits in the next second.
     pub fn written(&self) -> Micros {
         let is_late = !self.foreign && !self.is_heartbeat() && self.gtid.sequence.is_multiple_of(7);
@@ -94,7 +94,7 @@ impl Logged {
     }
 
     /// What it left at each place, in order.
-    pub fn changes(&self) -> Vec<(RowPlace, Option<Row>)> {
+    pub fn changes(&self) -> Vec<(ModelRowId, Option<Row>)> {
         let mut changes = Vec::new();
         for event in &self.events {
             if let BinlogEvent::Row { table, before, after } = *event {
@@ -112,14 +112,18 @@ impl Database {
         self.position.log_pos += self.transaction_bytes;
         let gtid = self.next_gtid();
         let time = Micros::from_secs(time.0 / 1_000_000);
-        self.binlog.push(Logged { gtid, end: self.position, time, events, foreign });
+        self.binlog.push(LoggedTransaction { gtid, end: self.position, time, events, foreign });
     }
 
     /// Records a conflict for the oracles. The conflict resolver reads [`Database::conflict_log`] instead.
     ///
     /// # Errors
     /// The connection is gone.
-    pub fn record_conflict(&mut self, session: SessionId, record: &ConflictRecord) -> Result<(), Denied> {
+    pub fn record_conflict(
+        &mut self,
+        session: SessionId,
+        record: &ConflictRecord,
+    ) -> Result<(), StatementFailure> {
         let ConflictRecord { key, incoming_version: incoming, local_version: local, verdict, .. } = *record;
         self.session(session)?.events.push(BinlogEvent::Conflict { key, incoming, local, verdict });
         Ok(())
@@ -129,13 +133,13 @@ impl Database {
     ///
     /// # Errors
     /// The connection is gone.
-    pub fn record(&mut self, session: SessionId, event: BinlogEvent) -> Result<(), Denied> {
+    pub fn record(&mut self, session: SessionId, event: BinlogEvent) -> Result<(), StatementFailure> {
         self.session(session)?.events.push(event);
         Ok(())
     }
 
     /// The open orphan records, with all that have been committed by now.
-    pub fn orphan_records(&mut self) -> &mut BTreeSet<RowPlace> {
+    pub fn orphan_records(&mut self) -> &mut BTreeSet<ModelRowId> {
         let from = std::mem::replace(&mut self.orphans_read, self.binlog.len());
         for event in self.binlog[from..].iter().flat_map(|logged| &logged.events) {
             if let BinlogEvent::Orphan(place) = event {

@@ -1,9 +1,9 @@
 //! Row statements in the simulator's model database: what they look up, lock and change. A statement that
 //! must wait is later run again from its start, which is safe because it has only taken locks so far.
 
-use weft_core::sink::step::Isolation;
+use weft_core::apply::applier::step::Isolation;
 
-use super::{BinlogEvent, Database, Denied, IndexId, Mode, SessionId, Undo};
+use super::{BinlogEvent, Database, IndexId, Mode, SessionId, StatementFailure, Undo};
 use crate::sim::row::{LINKED, Row, TableId, WITH_UNIQUE};
 
 /// Whether it has a secondary index, unique or not.
@@ -17,7 +17,12 @@ impl Database {
     ///
     /// # Errors
     /// The statement must wait, or the connection is gone.
-    pub fn lock_by_id(&mut self, session: SessionId, table: TableId, id: u16) -> Result<Option<Row>, Denied> {
+    pub fn lock_by_id(
+        &mut self,
+        session: SessionId,
+        table: TableId,
+        id: u16,
+    ) -> Result<Option<Row>, StatementFailure> {
         let repeatable = self.session(session)?.isolation == Isolation::RepeatableRead;
         let (index, entry) = (IndexId::Primary(table), (id, 0));
         let row = self.tables[usize::from(table)].get(&id).copied();
@@ -45,7 +50,7 @@ impl Database {
         session: SessionId,
         table: TableId,
         value: u16,
-    ) -> Result<Option<Row>, Denied> {
+    ) -> Result<Option<Row>, StatementFailure> {
         let repeatable = self.session(session)?.isolation == Isolation::RepeatableRead;
         if value == 0 || table != WITH_UNIQUE {
             return Ok(None);
@@ -77,13 +82,13 @@ impl Database {
     ///
     /// # Errors
     /// The statement must wait, a key is a duplicate, or the connection is gone.
-    pub fn insert(&mut self, session: SessionId, table: TableId, row: Row) -> Result<(), Denied> {
+    pub fn insert(&mut self, session: SessionId, table: TableId, row: Row) -> Result<(), StatementFailure> {
         self.session(session)?;
         let held = self.holds(session, IndexId::Primary(table), (row.id, 0));
         self.may_be_placed(session, table, row)?;
         if let Err(denied) = self.take_unique(session, table, row) {
             // The entry that was there for a moment is gone, and its lock with it.
-            if denied == Denied::Duplicate && !held && !self.marked.contains(&(table, row.id)) {
+            if denied == StatementFailure::Duplicate && !held && !self.marked.contains(&(table, row.id)) {
                 self.let_go(session, IndexId::Primary(table), (row.id, 0));
             }
             return Err(denied);
@@ -96,8 +101,16 @@ impl Database {
     ///
     /// # Errors
     /// The statement must wait, a key is a duplicate, the row is missing, or the connection is gone.
-    pub fn update(&mut self, session: SessionId, table: TableId, id: u16, to: Row) -> Result<(), Denied> {
-        let Some(before) = self.lock_by_id(session, table, id)? else { return Err(Denied::Missing) };
+    pub fn update(
+        &mut self,
+        session: SessionId,
+        table: TableId,
+        id: u16,
+        to: Row,
+    ) -> Result<(), StatementFailure> {
+        let Some(before) = self.lock_by_id(session, table, id)? else {
+            return Err(StatementFailure::Missing);
+        };
         if to.id != id {
             self.may_be_placed(session, table, to)?;
         }
@@ -113,19 +126,26 @@ impl Database {
     ///
     /// # Errors
     /// The statement must wait, the row is missing, or the connection is gone.
-    pub fn delete(&mut self, session: SessionId, table: TableId, id: u16) -> Result<(), Denied> {
-        let Some(before) = self.lock_by_id(session, table, id)? else { return Err(Denied::Missing) };
+    pub fn delete(&mut self, session: SessionId, table: TableId, id: u16) -> Result<(), StatementFailure> {
+        let Some(before) = self.lock_by_id(session, table, id)? else {
+            return Err(StatementFailure::Missing);
+        };
         self.give_up_unique(session, table, before)?;
         self.change(session, table, Some(before), None);
         Ok(())
     }
 
     /// A place in the primary index for a new row.
-    fn may_be_placed(&mut self, session: SessionId, table: TableId, row: Row) -> Result<(), Denied> {
+    fn may_be_placed(
+        &mut self,
+        session: SessionId,
+        table: TableId,
+        row: Row,
+    ) -> Result<(), StatementFailure> {
         let (index, entry) = (IndexId::Primary(table), (row.id, 0));
         if self.tables[usize::from(table)].contains_key(&row.id) {
             self.lock_record(session, index, entry, Mode::Shared)?;
-            return Err(Denied::Duplicate);
+            return Err(StatementFailure::Duplicate);
         }
         if self.marked.contains(&(table, row.id)) {
             // The marked entry is used again: no gap is filled.
@@ -137,7 +157,12 @@ impl Database {
         self.lock_record(session, index, entry, Mode::Exclusive)
     }
 
-    fn give_up_unique(&mut self, session: SessionId, table: TableId, row: Row) -> Result<(), Denied> {
+    fn give_up_unique(
+        &mut self,
+        session: SessionId,
+        table: TableId,
+        row: Row,
+    ) -> Result<(), StatementFailure> {
         if !has_index(table) {
             return Ok(());
         }
@@ -146,7 +171,7 @@ impl Database {
 
     /// Claims an entry in the secondary index. The duplicate check locks the equal entries and the gaps
     /// around them, even under READ COMMITTED.
-    fn take_unique(&mut self, session: SessionId, table: TableId, row: Row) -> Result<(), Denied> {
+    fn take_unique(&mut self, session: SessionId, table: TableId, row: Row) -> Result<(), StatementFailure> {
         if !has_index(table) {
             return Ok(());
         }
@@ -160,7 +185,7 @@ impl Database {
                 self.lock_record(session, index, *other, Mode::Shared)?;
                 self.lock_gap_before(session, index, *other);
                 if *live && other.1 != row.id {
-                    return Err(Denied::Duplicate);
+                    return Err(StatementFailure::Duplicate);
                 }
             }
             if let Some((last, _)) = equal.last() {

@@ -1,10 +1,10 @@
 //! The model of `weft.credit`, which the merge rule uses. Its rows are transactional, and are protected by
 //! the lock on the user's row that they belong to.
 
-use weft_core::key_hash::KeyHash;
-use weft_core::sink::merge::Credit;
+use weft_core::apply::applier::merge::Credit;
+use weft_core::common::key_hash::KeyHash;
 
-use super::{BinlogEvent, Database, Denied, SessionId, Undo};
+use super::{BinlogEvent, Database, SessionId, StatementFailure, Undo};
 
 impl Database {
     pub fn credit(&self, key: KeyHash) -> Option<Credit> {
@@ -18,7 +18,7 @@ impl Database {
         session: SessionId,
         key: KeyHash,
         credit: Option<Credit>,
-    ) -> Result<(), Denied> {
+    ) -> Result<(), StatementFailure> {
         let before = self.credit(key);
         let open = self.session(session)?;
         open.undo.push(Undo::Credit(key, before));

@@ -1,10 +1,10 @@
 //! Foreign keys in the simulator's model database, as InnoDB enforces them for applications. The rows that a
 //! cascade changes are not logged.
 
-use weft_core::cascade::ReferentialAction;
-use weft_core::sink::step::Isolation;
+use weft_core::apply::applier::step::Isolation;
+use weft_core::transport::cascade::ReferentialAction;
 
-use super::{BinlogEvent, Database, Denied, IndexId, Mode, SessionId};
+use super::{BinlogEvent, Database, IndexId, Mode, SessionId, StatementFailure};
 use crate::sim::row::{Row, TableId};
 use crate::sim::schema::ModelKey;
 
@@ -18,7 +18,7 @@ impl Database {
         session: SessionId,
         table: TableId,
         parent: u16,
-    ) -> Result<Vec<Row>, Denied> {
+    ) -> Result<Vec<Row>, StatementFailure> {
         let repeatable = self.session(session)?.isolation == Isolation::RepeatableRead;
         let (index, last) = (IndexId::Unique(table), (parent, u16::MAX));
         let entries = self.secondary[usize::from(table)].range((parent, 0)..=last);
@@ -47,7 +47,12 @@ impl Database {
     ///
     /// # Errors
     /// Waits, or gone.
-    pub fn share_parent(&mut self, session: SessionId, table: TableId, id: u16) -> Result<bool, Denied> {
+    pub fn share_parent(
+        &mut self,
+        session: SessionId,
+        table: TableId,
+        id: u16,
+    ) -> Result<bool, StatementFailure> {
         let repeatable = self.session(session)?.isolation == Isolation::RepeatableRead;
         let (index, entry) = (IndexId::Primary(table), (id, 0));
         let is_there = self.tables[usize::from(table)].contains_key(&id);
@@ -69,8 +74,8 @@ impl Database {
     pub fn atomically(
         &mut self,
         session: SessionId,
-        statement: impl FnOnce(&mut Database) -> Result<(), Denied>,
-    ) -> Result<(), Denied> {
+        statement: impl FnOnce(&mut Database) -> Result<(), StatementFailure>,
+    ) -> Result<(), StatementFailure> {
         let open = self.session(session)?;
         let (undo, events) = (open.undo.len(), open.events.len());
         statement(self).inspect_err(|_| self.undo_to(session, undo, events))
@@ -86,14 +91,14 @@ impl Database {
         keys: &[ModelKey],
         table: TableId,
         (before, after): (Option<Row>, Option<Row>),
-    ) -> Result<(), Denied> {
+    ) -> Result<(), StatementFailure> {
         self.write_row(session, table, before, after)?;
         let entry = |row: Row| (row.unique, row.id);
         if let Some(key) = keys.iter().find(|key| key.child == table)
             && let Some(row) = after.filter(|row| row.unique != 0 && before.map(entry) != Some(entry(*row)))
             && !self.share_parent(session, key.parent, row.unique)?
         {
-            return Err(Denied::Missing);
+            return Err(StatementFailure::Missing);
         }
         match (before, after.map(|row| row.id)) {
             (Some(before), to) if to != Some(before.id) => {
@@ -113,12 +118,12 @@ impl Database {
         table: TableId,
         before: Option<Row>,
         after: Option<Row>,
-    ) -> Result<(), Denied> {
+    ) -> Result<(), StatementFailure> {
         match (before, after) {
             (Some(before), Some(after)) => self.update(session, table, before.id, after),
             (Some(before), None) => self.delete(session, table, before.id),
             (None, Some(after)) => self.insert(session, table, after),
-            (None, None) => Err(Denied::Missing),
+            (None, None) => Err(StatementFailure::Missing),
         }
     }
 
@@ -126,7 +131,12 @@ impl Database {
     ///
     /// # Errors
     /// Waits, missing, or gone.
-    pub fn delete_unchecked(&mut self, session: SessionId, table: TableId, id: u16) -> Result<(), Denied> {
+    pub fn delete_unchecked(
+        &mut self,
+        session: SessionId,
+        table: TableId,
+        id: u16,
+    ) -> Result<(), StatementFailure> {
         self.delete(session, table, id)?;
         self.session(session)?.events.push(BinlogEvent::Unchecked);
         Ok(())
@@ -139,11 +149,11 @@ impl Database {
         keys: &[ModelKey],
         (parent, id): (TableId, u16),
         to: Option<u16>,
-    ) -> Result<(), Denied> {
+    ) -> Result<(), StatementFailure> {
         for key in keys.iter().filter(|key| key.parent == parent) {
             let action = if to.is_some() { key.on_update } else { key.on_delete };
             for before in self.lock_children(session, key.child, id)? {
-                let after = match action.ok_or(Denied::Missing)? {
+                let after = match action.ok_or(StatementFailure::Missing)? {
                     ReferentialAction::Cascade => to.map(|unique| Row { unique, ..before }),
                     ReferentialAction::SetNull => Some(Row { unique: 0, ..before }),
                 };

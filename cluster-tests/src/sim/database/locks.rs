@@ -5,9 +5,9 @@
 
 use std::ops::Bound;
 
-use weft_core::hold::line::LineId;
+use weft_core::apply::hold::queue::QueueId;
 
-use super::{Database, Denied, SessionId};
+use super::{Database, SessionId, StatementFailure};
 use crate::sim::row::TableId;
 
 /// Key of an index entry: `(id, 0)` in a primary index, `(value, id)` in a secondary one.
@@ -18,7 +18,7 @@ pub enum IndexId {
     Primary(TableId),
     Unique(TableId),
     /// The marks of main lines, or of one held-table queue.
-    Marks(Option<LineId>),
+    Marks(Option<QueueId>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub enum Mode {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum What {
+pub enum LockedRange {
     Record(Entry, Mode),
     /// Between two entries; None: to the end of the index.
     Gap(Option<Entry>, Option<Entry>),
@@ -38,7 +38,7 @@ pub enum What {
 pub(super) struct Lock {
     session: SessionId,
     index: IndexId,
-    what: What,
+    what: LockedRange,
 }
 
 impl Database {
@@ -52,9 +52,9 @@ impl Database {
         index: IndexId,
         entry: Entry,
         mode: Mode,
-    ) -> Result<(), Denied> {
+    ) -> Result<(), StatementFailure> {
         self.may_lock(session, index, entry, mode)?;
-        self.add_lock(session, index, What::Record(entry, mode));
+        self.add_lock(session, index, LockedRange::Record(entry, mode));
         Ok(())
     }
 
@@ -65,14 +65,14 @@ impl Database {
         index: IndexId,
         entry: Entry,
         mode: Mode,
-    ) -> Result<(), Denied> {
+    ) -> Result<(), StatementFailure> {
         let in_the_way = |lock: &&Lock| {
-            let What::Record(held, held_mode) = lock.what else { return false };
+            let LockedRange::Record(held, held_mode) = lock.what else { return false };
             let conflicts = mode == Mode::Exclusive || held_mode == Mode::Exclusive;
             lock.session != session && lock.index == index && held == entry && conflicts
         };
         match self.locks.iter().find(in_the_way) {
-            Some(lock) => Err(Denied::Waits(lock.session)),
+            Some(lock) => Err(StatementFailure::Waits(lock.session)),
             None => Ok(()),
         }
     }
@@ -81,30 +81,35 @@ impl Database {
     /// behind it.
     pub(super) fn lock_gap_before(&mut self, session: SessionId, index: IndexId, entry: Entry) {
         let (before, after) = (self.entry_before(index, entry), self.entry_from(index, entry));
-        self.add_lock(session, index, What::Gap(before, after));
+        self.add_lock(session, index, LockedRange::Gap(before, after));
     }
 
     /// Whether the entry may be put into its gap.
     ///
     /// # Errors
     /// Another session has locked the gap.
-    pub(super) fn may_insert(&self, session: SessionId, index: IndexId, entry: Entry) -> Result<(), Denied> {
+    pub(super) fn may_insert(
+        &self,
+        session: SessionId,
+        index: IndexId,
+        entry: Entry,
+    ) -> Result<(), StatementFailure> {
         let in_the_way = |lock: &&Lock| match lock.what {
-            What::Gap(low, high) => {
+            LockedRange::Gap(low, high) => {
                 lock.session != session
                     && lock.index == index
                     && low.is_none_or(|low| low < entry)
                     && high.is_none_or(|high| entry < high)
             }
-            What::Record(..) => false,
+            LockedRange::Record(..) => false,
         };
         match self.locks.iter().find(in_the_way) {
-            Some(lock) => Err(Denied::Waits(lock.session)),
+            Some(lock) => Err(StatementFailure::Waits(lock.session)),
             None => Ok(()),
         }
     }
 
-    pub(super) fn add_lock(&mut self, session: SessionId, index: IndexId, what: What) {
+    pub(super) fn add_lock(&mut self, session: SessionId, index: IndexId, what: LockedRange) {
         let lock = Lock { session, index, what };
         if !self.locks.contains(&lock) {
             self.locks.push(lock);
@@ -120,7 +125,7 @@ impl Database {
         let ours = |lock: &Lock| {
             lock.session == session
                 && lock.index == index
-                && matches!(lock.what, What::Record(held, _) if held == entry)
+                && matches!(lock.what, LockedRange::Record(held, _) if held == entry)
         };
         self.locks.iter().any(ours)
     }
@@ -128,15 +133,16 @@ impl Database {
     /// Lets a record's lock go before the transaction ends.
     pub(super) fn let_go(&mut self, session: SessionId, index: IndexId, entry: Entry) {
         self.locks.retain(|lock| {
-            let record = matches!(lock.what, What::Record(held, _) if held == entry);
+            let record = matches!(lock.what, LockedRange::Record(held, _) if held == entry);
             lock.session != session || lock.index != index || !record
         });
     }
 
     /// Whether anyone has locked the record.
     pub(super) fn is_locked(&self, index: IndexId, entry: Entry) -> bool {
-        let here =
-            |lock: &Lock| lock.index == index && matches!(lock.what, What::Record(held, _) if held == entry);
+        let here = |lock: &Lock| {
+            lock.index == index && matches!(lock.what, LockedRange::Record(held, _) if held == entry)
+        };
         self.locks.iter().any(here)
     }
 

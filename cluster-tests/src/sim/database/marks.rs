@@ -1,9 +1,9 @@
 //! The model of `weft.mark`: one row for each shard, fenced by its epoch, and the named locks that the
 //! shards' owners hold.
 
-use weft_core::mark::{Epoch, Mark};
+use weft_core::capture::mark::{Epoch, Mark};
 
-use super::{BinlogEvent, Database, Denied, IndexId, MarkId, Mode, SessionId, Undo};
+use super::{BinlogEvent, Database, IndexId, MarkId, Mode, SessionId, StatementFailure, Undo};
 
 /// A mark row as it is stored, and as open transactions have changed it.
 #[derive(Debug, Clone, PartialEq)]
@@ -33,7 +33,7 @@ impl Database {
         epoch: Epoch,
         mark: &Mark,
         fenced: bool,
-    ) -> Result<bool, Denied> {
+    ) -> Result<bool, StatementFailure> {
         self.session(session)?;
         self.lock_record(session, IndexId::Marks(of.line), (of.source, of.shard), Mode::Exclusive)?;
         let body = mark.encode();
@@ -59,7 +59,11 @@ impl Database {
     ///
     /// # Errors
     /// Waits, or gone.
-    pub fn lock_mark(&mut self, session: SessionId, of: MarkId) -> Result<Option<StoredMark>, Denied> {
+    pub fn lock_mark(
+        &mut self,
+        session: SessionId,
+        of: MarkId,
+    ) -> Result<Option<StoredMark>, StatementFailure> {
         self.session(session)?;
         self.lock_record(session, IndexId::Marks(of.line), (of.source, of.shard), Mode::Exclusive)?;
         Ok(self.marks.get(&of).cloned())

@@ -16,27 +16,27 @@ mod server;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::row::{LINKED, Row, RowPlace, TableId};
+use super::row::{LINKED, ModelRowId, Row, TableId};
 
-pub use binlog::{BinlogEvent, Logged, conflict_log, ddl};
-pub use locks::{Entry, IndexId, Mode, What};
+pub use binlog::{BinlogEvent, LoggedTransaction, conflict_log, ddl};
+pub use locks::{Entry, IndexId, LockedRange, Mode};
 pub use marks::StoredMark;
 pub use server::LOG_BASE;
 
 use locks::Lock;
-use weft_core::hold::line::LineId;
-use weft_core::key_hash::KeyHash;
-use weft_core::scn::LogPosition;
-use weft_core::sink::merge::Credit;
-use weft_core::sink::step::Isolation;
-use weft_core::time::Micros;
+use weft_core::apply::applier::merge::Credit;
+use weft_core::apply::applier::step::Isolation;
+use weft_core::apply::hold::queue::QueueId;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::LogPosition;
+use weft_core::common::time::Micros;
 
 /// A mark row: the id of the instance that the channel reads from, and the shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MarkId {
     pub source: u16,
     /// The held-table queue that the mark belongs to. None is the main line.
-    pub line: Option<LineId>,
+    pub line: Option<QueueId>,
     pub shard: u16,
 }
 
@@ -45,7 +45,7 @@ pub type SessionId = u32;
 
 /// Why a statement failed. Only its locks remain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Denied {
+pub enum StatementFailure {
     /// Another session holds a lock that is in the way.
     Waits(SessionId),
     /// 1062.
@@ -61,7 +61,7 @@ pub enum Denied {
 pub struct Database {
     pub server_id: u32,
     /// Raised by every crash.
-    pub life: u64,
+    pub incarnation: u64,
     /// By table: the rows as the open transactions have them.
     pub tables: Vec<BTreeMap<u16, Row>>,
     /// Deleted rows whose entries are not purged, by table and id.
@@ -77,11 +77,11 @@ pub struct Database {
     pub marks: BTreeMap<MarkId, StoredMark>,
     credits: BTreeMap<KeyHash, Credit>,
     /// What a dump brought that was loaded: in the server and its replicas, and in no binlog of theirs.
-    pub(super) loaded: Vec<Logged>,
-    pub binlog: Vec<Logged>,
+    pub(super) loaded: Vec<LoggedTransaction>,
+    pub binlog: Vec<LoggedTransaction>,
     /// The orphan records of the first `orphans_read` transactions that are still open. A server that has lost commits, or
     /// a promoted one, opens all records again.
-    pub(super) orphans: BTreeSet<RowPlace>,
+    pub(super) orphans: BTreeSet<ModelRowId>,
     orphans_read: usize,
     position: LogPosition,
     /// Of the last transaction's GTID.
@@ -113,7 +113,7 @@ impl Default for Database {
     fn default() -> Database {
         Database {
             server_id: 1,
-            life: 0,
+            incarnation: 0,
             tables: vec![BTreeMap::new(); usize::from(LINKED.end)],
             marked: BTreeSet::new(),
             secondary: vec![BTreeMap::new(); usize::from(LINKED.end)],
@@ -167,7 +167,7 @@ impl Database {
     pub fn crash(&mut self) {
         let sessions: Vec<SessionId> = self.sessions.keys().copied().collect();
         sessions.into_iter().for_each(|session| self.disconnect(session));
-        self.life += 1;
+        self.incarnation += 1;
         self.rotate();
     }
 
@@ -175,7 +175,12 @@ impl Database {
     ///
     /// # Errors
     /// The connection is gone.
-    pub fn begin(&mut self, session: SessionId, isolation: Isolation, now: Micros) -> Result<(), Denied> {
+    pub fn begin(
+        &mut self,
+        session: SessionId,
+        isolation: Isolation,
+        now: Micros,
+    ) -> Result<(), StatementFailure> {
         self.roll_back(session);
         let open = self.session(session)?;
         (open.isolation, open.began) = (isolation, Some(now));
@@ -186,7 +191,7 @@ impl Database {
     ///
     /// # Errors
     /// The connection is gone.
-    pub fn commit(&mut self, session: SessionId, time: Micros) -> Result<(), Denied> {
+    pub fn commit(&mut self, session: SessionId, time: Micros) -> Result<(), StatementFailure> {
         let open = self.session(session)?;
         let events = std::mem::take(&mut open.events);
         let foreign = std::mem::take(&mut open.foreign);
@@ -206,13 +211,13 @@ impl Database {
         self.sessions.get(&session).and_then(|session| session.began)
     }
 
-    pub fn savepoint(&mut self, session: SessionId) -> Result<(), Denied> {
+    pub fn savepoint(&mut self, session: SessionId) -> Result<(), StatementFailure> {
         let open = self.session(session)?;
         open.savepoint = (open.undo.len(), open.events.len());
         Ok(())
     }
 
-    pub fn roll_back_to_savepoint(&mut self, session: SessionId) -> Result<(), Denied> {
+    pub fn roll_back_to_savepoint(&mut self, session: SessionId) -> Result<(), StatementFailure> {
         let (undo, events) = self.session(session)?.savepoint;
         self.undo_to(session, undo, events);
         Ok(())
@@ -242,8 +247,8 @@ impl Database {
         }
     }
 
-    fn session(&mut self, session: SessionId) -> Result<&mut Session, Denied> {
-        self.sessions.get_mut(&session).ok_or(Denied::Gone)
+    fn session(&mut self, session: SessionId) -> Result<&mut Session, StatementFailure> {
+        self.sessions.get_mut(&session).ok_or(StatementFailure::Gone)
     }
 
     /// All rows, for comparing servers.

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use weft_core::time::Micros;
+use weft_core::common::time::Micros;
 
-use super::{Database, Denied, SessionId, Undo};
+use super::{Database, SessionId, StatementFailure, Undo};
 use crate::sim::row::{Row, TableId};
 
 impl Database {
@@ -27,7 +27,7 @@ impl Database {
     ///
     /// # Errors
     /// The connection is gone.
-    pub fn commit_unlogged(&mut self, session: SessionId) -> Result<(), Denied> {
+    pub fn commit_unlogged(&mut self, session: SessionId) -> Result<(), StatementFailure> {
         self.session(session)?.events.clear();
         self.commit(session, Micros::ZERO)
     }

@@ -3,21 +3,21 @@
 
 use std::collections::BTreeMap;
 
-use weft_core::binlog::primary::Candidate;
-use weft_core::binlog::resume::{Answering, Resume, log_name, split_log_name};
-use weft_core::flavour::Flavour;
-use weft_core::gtid::{Gtid, GtidPosition, MariaDbGtid};
-use weft_core::scn::LogPosition;
+use weft_core::capture::binlog::primary::Candidate;
+use weft_core::capture::binlog::resume::{ConnectedServer, Resume, log_name, split_log_name};
+use weft_core::common::flavour::Flavour;
+use weft_core::common::gtid::{Gtid, GtidPosition, MariaDbGtid};
+use weft_core::common::scn::LogPosition;
 
 use super::ddl::HoldingWrite;
-use super::{BinlogEvent, Database, Logged, StoredMark};
+use super::{BinlogEvent, Database, LoggedTransaction, StoredMark};
 
 /// Names of binlog files without the number, at every server.
 pub const LOG_BASE: &str = "binlog";
 
 impl Database {
     /// What the server says of itself.
-    pub fn identify(&self) -> Answering {
+    pub fn identify(&self) -> ConnectedServer {
         let server = Candidate {
             address: format!("server {}", self.server_id),
             server_id: self.server_id,
@@ -27,7 +27,7 @@ impl Database {
             gtids: self.gtids_of(self.binlog.len()),
             written: self.written(),
         };
-        Answering {
+        ConnectedServer {
             server,
             file: log_name(LOG_BASE, self.position.log_index),
             position: self.position.log_pos,
@@ -89,7 +89,7 @@ impl Database {
     }
 
     /// Loads a dump of a server with this binlog.
-    pub fn load(&mut self, dump: &[Logged]) {
+    pub fn load(&mut self, dump: &[LoggedTransaction]) {
         dump.iter().for_each(|logged| self.redo(logged));
         self.marks.clear();
         self.loaded = dump.to_vec();
@@ -108,7 +108,7 @@ impl Database {
                 replica.rotate();
             }
             replica.position.log_pos += replica.transaction_bytes;
-            replica.binlog.push(Logged { end: replica.position, ..logged.clone() });
+            replica.binlog.push(LoggedTransaction { end: replica.position, ..logged.clone() });
         }
         replica.sequence = replica.binlog.last().map_or(0, |logged| logged.gtid.sequence);
         replica.purge();
@@ -122,7 +122,7 @@ impl Database {
             next_session: self.next_session,
             transaction_bytes: self.transaction_bytes,
             position: self.position,
-            life: self.life + 1,
+            incarnation: self.incarnation + 1,
             ..Database::default()
         };
         after.load(&self.loaded);
@@ -137,7 +137,7 @@ impl Database {
     }
 
     /// Applies a transaction of a binlog as a replica does.
-    fn redo(&mut self, logged: &Logged) {
+    fn redo(&mut self, logged: &LoggedTransaction) {
         for event in &logged.events {
             match event {
                 BinlogEvent::Mark { of, epoch, mark } => {

@@ -17,8 +17,8 @@ use rand::{Rng, SeedableRng};
 use tokio::time::sleep;
 use weft_actors::link::client::Connection;
 use weft_actors::ports::{PeerError, PeerStream, Peers};
-use weft_core::gossip::roll::Sighting;
-use weft_core::link::message::Hello;
+use weft_core::cluster::gossip::liveness::NodeObservation;
+use weft_core::transport::link::message::Hello;
 
 use stream::Stream;
 
@@ -39,11 +39,11 @@ struct State {
     chance: StdRng,
     /// By peer address.
     listeners: BTreeMap<String, (String, Accept)>,
-    lines: BTreeMap<u64, ModelLine>,
+    lines: BTreeMap<u64, ModelPipe>,
     next_line: u64,
     /// What hosts told of others, by when it arrives, and in the order in which it was sent.
-    gossip: BTreeMap<(u64, u64), (String, String, Vec<Sighting>)>,
-    heard: BTreeMap<String, Vec<Sighting>>,
+    gossip: BTreeMap<(u64, u64), (String, String, Vec<NodeObservation>)>,
+    heard: BTreeMap<String, Vec<NodeObservation>>,
     sent: u64,
     /// From and to, by name of the host.
     cuts: BTreeSet<(String, String)>,
@@ -54,7 +54,7 @@ struct State {
 }
 
 /// One direction of a connection.
-struct ModelLine {
+struct ModelPipe {
     from: String,
     to: String,
     /// What is on the way, by when it arrives; None: the end.
@@ -67,9 +67,9 @@ struct ModelLine {
     writer: Option<Waker>,
 }
 
-impl ModelLine {
-    fn new(from: &str, to: &str) -> ModelLine {
-        ModelLine {
+impl ModelPipe {
+    fn new(from: &str, to: &str) -> ModelPipe {
+        ModelPipe {
             from: from.to_owned(),
             to: to.to_owned(),
             sent: VecDeque::new(),
@@ -148,7 +148,7 @@ impl Net {
     }
 
     /// The host has no power any more, or has it again.
-    pub fn darken(&self, host: &str, is_dark: bool) {
+    pub fn set_powered_off(&self, host: &str, is_dark: bool) {
         let mut state = self.state();
         if is_dark {
             state.dark.insert(host.to_owned());
@@ -156,7 +156,7 @@ impl Net {
         }
         state.dark.remove(host);
         // Nobody is there who knows its old connections: they are reset.
-        let ends = |line: &ModelLine| line.from == host || line.to == host;
+        let ends = |line: &ModelPipe| line.from == host || line.to == host;
         for line in state.lines.values_mut().filter(|line| ends(line)) {
             line.reset();
         }
@@ -164,7 +164,7 @@ impl Net {
 
     /// The host's connections to other sites break, and what is on its way is lost. False: it has none.
     pub fn reset(&self, host: &str) -> bool {
-        let ends = |line: &&mut ModelLine| {
+        let ends = |line: &&mut ModelPipe| {
             (line.from == host || line.to == host) && site_of(&line.from) != site_of(&line.to)
         };
         let mut has_any = false;
@@ -179,7 +179,7 @@ impl Net {
         self.state().cuts.insert((from.to_owned(), to.to_owned()));
     }
 
-    pub fn mend(&self, from: &str, to: &str) {
+    pub fn heal(&self, from: &str, to: &str) {
         self.state().cuts.remove(&(from.to_owned(), to.to_owned()));
     }
 
@@ -194,7 +194,7 @@ impl Net {
     }
 
     /// Tells a host what is known of others. Nobody hears whether it arrives.
-    pub fn gossip(&self, from: &str, to: &str, known: Vec<Sighting>) {
+    pub fn gossip(&self, from: &str, to: &str, known: Vec<NodeObservation>) {
         let mut state = self.state();
         if !state.is_cut(from, to) {
             state.sent += 1;
@@ -204,7 +204,7 @@ impl Net {
     }
 
     /// What the host was told since it asked last.
-    pub fn heard(&self, host: &str) -> Vec<Sighting> {
+    pub fn heard(&self, host: &str) -> Vec<NodeObservation> {
         self.state().heard.remove(host).unwrap_or_default()
     }
 
@@ -222,7 +222,7 @@ impl Net {
                 }
             }
             let (cuts, dark) = (&state.cuts, &state.dark);
-            let is_open = |line: &ModelLine| {
+            let is_open = |line: &ModelPipe| {
                 let dark = dark.contains(&line.from) || dark.contains(&line.to);
                 !dark && (cuts.is_empty() || !cuts.contains(&(line.from.clone(), line.to.clone())))
             };
@@ -264,8 +264,8 @@ impl Net {
         let there = state.next_line;
         let back = there + 1;
         state.next_line += 2;
-        state.lines.insert(there, ModelLine::new(host, &to));
-        state.lines.insert(back, ModelLine::new(&to, host));
+        state.lines.insert(there, ModelPipe::new(host, &to));
+        state.lines.insert(back, ModelPipe::new(&to, host));
         drop(state);
         accept(Stream::new(self.clone(), there, back));
         Some(Stream::new(self.clone(), back, there))

@@ -5,21 +5,21 @@ use std::time::Duration;
 
 use tokio::sync::Semaphore;
 use weft_actors::direction::holding::Holding;
-use weft_actors::node::captured::Captured;
-use weft_actors::node::referee;
+use weft_actors::node::captured::CapturedInstance;
+use weft_actors::node::resolver;
 use weft_actors::node::supervisor::Child;
-use weft_actors::referee::actor::{RefereeMetrics, SESSIONS_MAX};
-use weft_actors::referee::args::{Asking, ChannelRule, RefereeArgs};
-use weft_core::ddl::DdlPolicy;
-use weft_core::filter::referee::Rule;
-use weft_core::hold::bookkeeping::MigrationTables;
+use weft_actors::resolver::actor::{ResolverMetrics, SESSIONS_MAX};
+use weft_actors::resolver::args::{ChannelRule, ResolverArgs, WebhookSettings};
+use weft_core::apply::hold::migration_tables::MigrationTables;
+use weft_core::capture::ddl::DdlPolicy;
+use weft_core::transport::filter::resolver::Rule;
 
 use super::NodeSetup;
 use crate::sim::instance::Instance;
 use crate::sim::ports::conflict_log::{ModelConflictLog, ModelWebhook};
 use crate::sim::ports::ddl::ModelSourceTables;
 use crate::sim::ports::target::ModelTarget;
-use crate::sim::topology::InstancePlace;
+use crate::sim::topology::ModelInstanceId;
 
 /// How many questions the webhook gets at a time.
 const WEBHOOK_CONCURRENCY: usize = 8;
@@ -28,9 +28,9 @@ impl NodeSetup {
     /// What the direction from `source` to `place` needs to run DDL and to hold tables. None if the run has no DDL.
     pub(super) fn holding(
         &self,
-        (source, place): (InstancePlace, InstancePlace),
+        (source, place): (ModelInstanceId, ModelInstanceId),
         target: Arc<ModelTarget>,
-        captured: Option<&Captured>,
+        captured: Option<&CapturedInstance>,
     ) -> Option<Holding> {
         let ddl = self.setup.ddl?;
         let from =
@@ -47,30 +47,30 @@ impl NodeSetup {
             target,
             source: Arc::new(ModelSourceTables(self.way(from))),
             history: captured.map(|captured| captured.args.buffer.clone()),
-            side: None,
+            held_queue: None,
         })
     }
 
     /// The conflict resolver of an instance. None if its site decides nothing.
-    pub(super) fn resolver(&self, instance: &Instance, captured: Option<&Captured>) -> Option<Child> {
+    pub(super) fn resolver(&self, instance: &Instance, captured: Option<&CapturedInstance>) -> Option<Child> {
         let place = instance.place;
         let rule = self.setup.rule_at(place.site)?;
-        let asking = matches!(rule, Rule::Webhook { .. }).then(|| Asking {
+        let asking = matches!(rule, Rule::Webhook { .. }).then(|| WebhookSettings {
             arbiter: Arc::new(ModelWebhook),
             retries: 1,
             permits: Arc::new(Semaphore::new(WEBHOOK_CONCURRENCY)),
         });
         let rule = ChannelRule { rule: rule.clone(), asking };
-        Some(referee::child(Arc::new(RefereeArgs {
+        Some(resolver::child(Arc::new(ResolverArgs {
             instance: place.name(),
-            docket: Arc::new(ModelConflictLog(self.way(instance))),
+            pending_conflicts: Arc::new(ModelConflictLog(self.way(instance))),
             ledger: captured?.args.ledger.clone(),
             rules: self
                 .topology
                 .sources(place.site)
                 .map(|from| (place.channel(from), rule.clone()))
                 .collect(),
-            metrics: RefereeMetrics::new(&instance.name, std::iter::empty()),
+            metrics: ResolverMetrics::new(&instance.name, std::iter::empty()),
             sessions: Semaphore::new(SESSIONS_MAX),
             homes: Arc::default(),
         })))

@@ -9,12 +9,12 @@ use weft_actors::ports::{CaptureStore, EventBuffer};
 use weft_actors::testing::buffer::{BufferTap, ModelBuffer};
 use weft_actors::testing::group::ModelRaftDisk;
 use weft_actors::testing::store::ModelStore;
-use weft_core::scn::Scn;
+use weft_core::common::scn::Scn;
 
 use crate::sim::coverage::{Situation, saw_if};
 use crate::sim::services::archive_disk::ArchiveDisk;
 use crate::sim::time::now_ms;
-use crate::sim::topology::InstancePlace;
+use crate::sim::topology::ModelInstanceId;
 
 /// Clones have the same content.
 #[derive(Clone)]
@@ -47,7 +47,7 @@ impl Disk {
     /// An empty one. Its buffers report to the tap under the ids of their instances.
     pub fn new(site: usize, groups: usize, tap: &BufferTap) -> Disk {
         let files = |group| InstanceFiles {
-            buffer: ModelBuffer::tapped(InstancePlace { site, group }.id().0 as usize, tap.clone()),
+            buffer: ModelBuffer::tapped(ModelInstanceId { site, group }.id().0 as usize, tap.clone()),
             store: ModelStore::default(),
             archive: ArchiveDisk::default(),
             ends: VecDeque::new(),

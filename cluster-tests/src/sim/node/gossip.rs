@@ -10,10 +10,12 @@ use rand::seq::IndexedRandom;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use weft_actors::node::facts::holdings;
-use weft_actors::node::post::Post;
-use weft_core::formats::Formats;
-use weft_core::gossip::roll::{Members, NodeRun, Place, Roll, Sighting};
-use weft_core::gossip::said::NodeAnnouncement;
+use weft_actors::node::instance_worker::InstanceWorker;
+use weft_core::cluster::gossip::announcement::NodeAnnouncement;
+use weft_core::cluster::gossip::liveness::{
+    FailureDetector, Members, NodeLocation, NodeObservation, NodeRun,
+};
+use weft_core::common::formats::Formats;
 
 use crate::sim::net::{Net, site_of};
 
@@ -34,14 +36,18 @@ pub async fn speak(
     node: String,
     started: u64,
     everyone: Vec<String>,
-    posts: Vec<Arc<Post>>,
+    workers: Vec<Arc<InstanceWorker>>,
     members: watch::Sender<Arc<Members>>,
 ) {
     let others: Vec<String> = everyone.into_iter().filter(|other| *other != node).collect();
     let own = NodeRun { id: node.clone(), generation: started, address: address(&node) };
-    let place = Place { site: site_of(&node).to_owned(), peer: peer_address(&node), ..Place::default() };
-    let mut roll = Roll::new(own.clone());
-    let mut known: BTreeMap<NodeRun, Sighting> = BTreeMap::new();
+    let place = NodeLocation {
+        site: site_of(&node).to_owned(),
+        peer: peer_address(&node),
+        ..NodeLocation::default()
+    };
+    let mut roll = FailureDetector::new(own.clone());
+    let mut known: BTreeMap<NodeRun, NodeObservation> = BTreeMap::new();
     let began = Instant::now();
     for look in 0_u64.. {
         for heard in net.heard(&node) {
@@ -50,14 +56,17 @@ pub async fn speak(
                 known.insert(heard.run.clone(), heard);
             }
         }
-        let said = NodeAnnouncement {
-            sources: holdings(&posts),
+        let announcement = NodeAnnouncement {
+            sources: holdings(&workers),
             load_percent: 0,
             config: 0,
             formats: Formats::Current,
         };
         let (run, place) = (own.clone(), place.clone());
-        known.insert(own.clone(), Sighting { run, beat: look + 1, leaving: false, place, said });
+        known.insert(
+            own.clone(),
+            NodeObservation { run, beat: look + 1, leaving: false, place, announcement },
+        );
         let seen = roll.look(began.elapsed(), known.values().cloned().collect());
         members.send_if_modified(|members| {
             let is_new = **members != seen;

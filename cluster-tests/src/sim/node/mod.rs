@@ -6,7 +6,7 @@ pub mod disk;
 mod gossip;
 mod host;
 pub mod log;
-mod posts;
+mod workers;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -15,15 +15,15 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use weft_actors::link::calls::PeerCalls;
 use weft_actors::link::server::LinkServer;
-use weft_actors::node::captured::Served;
+use weft_actors::node::captured::ServedSources;
 use weft_actors::node::facts::gather;
-use weft_actors::node::post::{Post, Role};
-use weft_actors::node::seat::{Seat, WhereIs};
+use weft_actors::node::instance_worker::{InstanceWorker, Role};
+use weft_actors::node::membership::{PeerAddressOf, SiteMembership};
 use weft_actors::ports::Clock;
 use weft_actors::site::{Group, GroupArgs, Timing};
-use weft_core::gossip::roll::Members;
-use weft_core::link::handshake::Own;
-use weft_core::site::Member;
+use weft_core::cluster::gossip::liveness::Members;
+use weft_core::cluster::site::Member;
+use weft_core::transport::link::handshake::LocalIdentity;
 
 use super::instance::Instance;
 use super::mutation::Mutation;
@@ -35,7 +35,7 @@ use super::topology::Topology;
 use disk::Disk;
 use gossip::{peer_address, speak};
 use host::ProcessHost;
-use posts::ProcessPorts;
+use workers::ProcessPorts;
 
 /// Name of the deployment.
 pub const CLUSTER: &str = "shop";
@@ -72,7 +72,7 @@ pub struct NodeProcess {
 /// What runs in it, once it does.
 struct Running {
     group: Group,
-    posts: Vec<Arc<Post>>,
+    workers: Vec<Arc<InstanceWorker>>,
 }
 
 impl NodeProcess {
@@ -81,8 +81,12 @@ impl NodeProcess {
         let host = ProcessHost::start();
         let (running, left) = (Arc::new(OnceLock::new()), Arc::new(OnceLock::new()));
         let leave = watch::Sender::new(false);
-        let life =
-            NodeLife { node, running: running.clone(), left: left.clone(), handle: host.handle().clone() };
+        let life = NodeIncarnation {
+            node,
+            running: running.clone(),
+            left: left.clone(),
+            handle: host.handle().clone(),
+        };
         host.handle().spawn(life.run(leave.subscribe()));
         NodeProcess { host, running, leave, left }
     }
@@ -97,42 +101,42 @@ impl NodeProcess {
     }
 
     /// By group; none while it starts.
-    pub fn posts(&self) -> &[Arc<Post>] {
-        self.running.get().map_or(&[], |running| &running.posts)
+    pub fn workers(&self) -> &[Arc<InstanceWorker>] {
+        self.running.get().map_or(&[], |running| &running.workers)
     }
 
     /// Returns the epoch of the assignment, if the node currently believes that it serves this instance of
     /// its site.
     pub fn serves(&self, instance: usize) -> Option<u64> {
-        let Running { group, posts } = self.running.get()?;
-        let Role::Serve { epoch } = *posts[instance].role.borrow() else { return None };
+        let Running { group, workers } = self.running.get()?;
+        let Role::Serve { epoch } = *workers[instance].role.borrow() else { return None };
         let _clock = self.host.handle().enter();
         group.has_lease().then_some(epoch)
     }
 
     /// Returns whether the node still serves the instance although its lease has ended.
     pub fn overstays(&self, instance: usize) -> bool {
-        self.running.get().is_some_and(|running| running.posts[instance].is_served())
+        self.running.get().is_some_and(|running| running.workers[instance].is_served())
             && self.serves(instance).is_none()
     }
 }
 
-struct NodeLife {
+struct NodeIncarnation {
     node: NodeSetup,
     running: Arc<OnceLock<Running>>,
     left: Arc<OnceLock<()>>,
     handle: Handle,
 }
 
-impl NodeLife {
+impl NodeIncarnation {
     /// The same steps as those of `weft node`.
     async fn run(self, mut leave: watch::Receiver<bool>) {
-        let NodeLife { node, running, left, handle } = self;
+        let NodeIncarnation { node, running, left, handle } = self;
         let (telling, members) = watch::channel(Arc::<Members>::default());
         let peers = node.net.peers_of(&node.name);
         let clock: Arc<dyn Clock> = Arc::new(node.clock.clone());
-        let posts = node.posts(&ProcessPorts { peers: &peers, clock: &clock, members: &members });
-        node.start_copier(&posts[0]);
+        let workers = node.workers(&ProcessPorts { peers: &peers, clock: &clock, members: &members });
+        node.start_copier(&workers[0]);
         let service_host = ServiceHost {
             name: node.name.clone(),
             setup: node.setup.clone(),
@@ -142,12 +146,12 @@ impl NodeLife {
             clock: clock.clone(),
             members: members.clone(),
             instances: node.instances.clone(),
-            posts: posts.clone(),
+            workers: workers.clone(),
             archives: node.disk.instances.iter().map(|files| files.archive.clone()).collect(),
             services: node.services.clone(),
         };
         let NodeSetup { name, setup, everyone, net, disk, .. } = node;
-        let own = Own::new(CLUSTER, &name);
+        let own = LocalIdentity::new(CLUSTER, &name);
         let site = site_of(&name).to_owned();
         let args = GroupArgs {
             site: site.clone(),
@@ -163,10 +167,10 @@ impl NodeLife {
             timing: timing(&setup),
         };
         let group = Group::start(args).await.expect("what the node wrote can be read");
-        let captured = posts.iter().filter_map(|post| post.captured.as_ref());
+        let captured = workers.iter().filter_map(|worker| worker.captured.as_ref());
         let server = LinkServer {
             own,
-            sources: Arc::new(Served::of(captured)),
+            sources: Arc::new(ServedSources::of(captured)),
             clock: clock.clone(),
             status: Arc::new(String::new),
             answers: Some(Arc::new(group.clone())),
@@ -176,21 +180,21 @@ impl NodeLife {
             handle.spawn(async move { server.serve(stream).await });
         };
         net.listen(&name, &peer_address(&name), Arc::new(accept));
-        let where_is: WhereIs = Arc::new(|other| Some(peer_address(other)));
-        let seat = Seat::take(group.clone(), &name, where_is, &posts);
-        let instances: Vec<String> = posts.iter().map(|post| post.instance.clone()).collect();
+        let peer_address_of: PeerAddressOf = Arc::new(|other| Some(peer_address(other)));
+        let membership = SiteMembership::take(group.clone(), &name, peer_address_of, &workers);
+        let instances: Vec<String> = workers.iter().map(|worker| worker.instance.clone()).collect();
         group.coordinate(gather(members, &site, move || instances.clone()));
         service_host.start(&group);
         // Gossip tells which node of a site to ask, and costs much where there is no choice.
         let spoken_to = if setup.nodes > 1 { everyone } else { Vec::new() };
         let speaking =
-            tokio::spawn(speak(net.clone(), name.clone(), now_ms(), spoken_to, posts.clone(), telling));
-        let is_first = running.set(Running { group: group.clone(), posts }).is_ok();
+            tokio::spawn(speak(net.clone(), name.clone(), now_ms(), spoken_to, workers.clone(), telling));
+        let is_first = running.set(Running { group: group.clone(), workers }).is_ok();
         assert!(is_first, "a process starts once");
 
         // The sender lives as long as the process.
         let _ = leave.wait_for(|leave| *leave).await;
-        seat.leave(DRAIN_MAX).await;
+        membership.leave(DRAIN_MAX).await;
         speaking.abort();
         group.stop().await;
         net.hang_up(&name);

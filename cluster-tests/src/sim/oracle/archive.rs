@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use weft_actors::archive::reader::{ArchiveReader, ReadProgress};
 use weft_actors::ports::archive::{Archive, WritableArchive};
-use weft_core::archive::listing::ReaderBound;
-use weft_core::binlog::event::{EventHeader, EventType, HEADER_BYTES};
-use weft_core::binlog::events::Events;
-use weft_core::serve::terms::{ClientGtids, DumpTerms};
+use weft_core::capture::binlog::event::{EventHeader, EventType, HEADER_BYTES};
+use weft_core::capture::binlog::event_batch::Events;
+use weft_core::outputs::archive::listing::ReaderBound;
+use weft_core::outputs::serve::options::{ClientGtids, DumpOptions};
 
 use crate::sim::coverage::{Situation, saw_if};
 use crate::sim::instance::ModelServer;
@@ -30,7 +30,7 @@ pub fn difference(disk: &ArchiveDisk, logged: &[Vec<u8>], required: usize) -> Op
     archive.load().expect("memory does not fail");
     let listing = archive.listing();
     let Some((first, _)) = listing.history().last() else { return Some("is empty".to_owned()) };
-    let terms = DumpTerms::all(String::new(), first.start, ClientGtids::None);
+    let terms = DumpOptions::all(String::new(), first.start, ClientGtids::None);
     let mut reader = ArchiveReader::at(archive, terms, ReaderBound::All, first.clone(), first.start);
     let mut sent = Events::default();
     loop {

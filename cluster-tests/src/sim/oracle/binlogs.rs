@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use weft_core::delivery::Consistency;
+use weft_core::transport::delivery::Consistency;
 
-use super::{Broken, Failure};
-use crate::sim::database::{BinlogEvent, Database, Logged};
+use super::{Failure, Violation};
+use crate::sim::database::{BinlogEvent, Database, LoggedTransaction};
 use crate::sim::instance::Instance;
-use crate::sim::row::{AGAIN, Row, RowPlace};
+use crate::sim::row::{ModelRowId, REPEATABLE_VALUES_FROM, Row};
 use crate::sim::setup::Setup;
 use crate::sim::time::now_ms;
 
@@ -39,7 +39,7 @@ impl BinlogOracle {
         let (name, server) = (&instance.name, instance.server());
         if let Some(other) = server.decided_by {
             return Err(Failure::new(
-                Broken::StaleLedger,
+                Violation::StaleLedger,
                 format!("{name} was written by a ledger of server {other}"),
             ));
         }
@@ -49,7 +49,7 @@ impl BinlogOracle {
             for value in values(logged).filter(|_| !setup.may_repeat_values()) {
                 if let Some(first) = self.values.insert(value, at) {
                     let how = if binlog[first].foreign { "twice" } else { "back" };
-                    return Err(Failure::new(Broken::Repeated, format!("{value} came {how} to {name}")));
+                    return Err(Failure::new(Violation::Repeated, format!("{value} came {how} to {name}")));
                 }
             }
             let rows: Vec<String> = logged.changes().into_iter().map(brief).collect();
@@ -65,7 +65,7 @@ impl BinlogOracle {
 }
 
 /// `table.id=value/unique`.
-fn brief(((table, id), row): (RowPlace, Option<Row>)) -> String {
+fn brief(((table, id), row): (ModelRowId, Option<Row>)) -> String {
     match row {
         Some(row) => format!("{table}.{id}={}/{}", row.value, row.unique),
         None => format!("{table}.{id}=none"),
@@ -73,8 +73,12 @@ fn brief(((table, id), row): (RowPlace, Option<Row>)) -> String {
 }
 
 /// What rows were set to, where no other change sets the same.
-fn values(logged: &Logged) -> impl Iterator<Item = u64> {
-    logged.changes().into_iter().filter_map(|(_, row)| Some(row?.value)).filter(|value| *value < AGAIN)
+fn values(logged: &LoggedTransaction) -> impl Iterator<Item = u64> {
+    logged
+        .changes()
+        .into_iter()
+        .filter_map(|(_, row)| Some(row?.value))
+        .filter(|value| *value < REPEATABLE_VALUES_FROM)
 }
 
 /// Everything is quiet. Where no change can lose a conflict, the binlogs of these sites show each other's.
@@ -105,7 +109,7 @@ fn sums(databases: &[(usize, &Database)]) -> Result<(), Failure> {
     match held == added {
         true => Ok(()),
         false => {
-            Err(Failure::new(Broken::WrongSum, format!("the sums are {held:?}, and {added:?} was added")))
+            Err(Failure::new(Violation::WrongSum, format!("the sums are {held:?}, and {added:?} was added")))
         }
     }
 }
@@ -114,8 +118,10 @@ fn sums(databases: &[(usize, &Database)]) -> Result<(), Failure> {
 /// are whole.
 fn one_way(setup: &Setup, source: &Database, target: &Database) -> Result<(), Failure> {
     let history = |database: &Database| {
-        let mut history: BTreeMap<RowPlace, Vec<Option<Row>>> = BTreeMap::new();
-        for (place, row) in database.loaded.iter().chain(&database.binlog).flat_map(Logged::changes) {
+        let mut history: BTreeMap<ModelRowId, Vec<Option<Row>>> = BTreeMap::new();
+        for (place, row) in
+            database.loaded.iter().chain(&database.binlog).flat_map(LoggedTransaction::changes)
+        {
             history.entry(place).or_default().push(row);
         }
         history
@@ -125,17 +131,17 @@ fn one_way(setup: &Setup, source: &Database, target: &Database) -> Result<(), Fa
         let mut there = at_source.get(place).map_or(&[][..], Vec::as_slice).iter();
         if let Some(row) = rows.iter().find(|row| !there.any(|source| source == *row)) {
             let what = format!("{place:?}: {row:?} was repeated or came out of order at the target");
-            return Err(Failure::new(Broken::Repeated, what));
+            return Err(Failure::new(Violation::Repeated, what));
         }
     }
     // Batches of one unit fold nothing but what one transaction did to one key.
     if setup.batch_rows == 1 {
         for logged in &source.binlog {
-            let last: BTreeMap<RowPlace, Option<Row>> = logged.changes().into_iter().collect();
+            let last: BTreeMap<ModelRowId, Option<Row>> = logged.changes().into_iter().collect();
             for (place, row) in last.iter().filter(|(_, row)| row.is_some()) {
                 if !at_target.get(place).is_some_and(|rows| rows.contains(row)) {
                     let what = format!("{place:?}: {row:?} never came to the target");
-                    return Err(Failure::new(Broken::Lost, what));
+                    return Err(Failure::new(Violation::Lost, what));
                 }
             }
         }
@@ -166,7 +172,7 @@ fn whole(setup: &Setup, databases: &[(usize, &Database)], site: usize) -> Result
             if places.len() > 1 {
                 let what =
                     format!("the transaction of site {site} at {:?} was split at site {other}", logged.end);
-                return Err(Failure::new(Broken::Split, what));
+                return Err(Failure::new(Violation::Split, what));
             }
         }
     }

@@ -4,9 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Broken, Failure};
+use super::{Failure, Violation};
 use crate::sim::database::Database;
-use crate::sim::row::{AGAIN, TABLES, TableId};
+use crate::sim::row::{REPEATABLE_VALUES_FROM, TABLES, TableId};
 
 /// # Errors
 /// The instance has run a statement twice.
@@ -15,7 +15,7 @@ pub fn none_ran_twice(instance: &str, database: &Database) -> Result<(), Failure
         let indexes = database.added_indexes(table);
         if indexes.windows(2).any(|pair| pair[0] == pair[1]) {
             let what = format!("table {table} of {instance} has the indexes {indexes:?}");
-            return Err(Failure::new(Broken::StatementRepeated, what));
+            return Err(Failure::new(Violation::StatementRepeated, what));
         }
     }
     Ok(())
@@ -30,7 +30,7 @@ pub fn definitions_are_equal(databases: &[&Database]) -> Result<(), Failure> {
         let by_site: Vec<Vec<u64>> = databases.iter().map(|database| database.added_indexes(table)).collect();
         if by_site.iter().any(|indexes| *indexes != by_site[0]) {
             let what = format!("the indexes of table {table} are, by site, {by_site:?}");
-            return Err(Failure::new(Broken::DefinitionsDiffer, what));
+            return Err(Failure::new(Violation::DefinitionsDiffer, what));
         }
     }
     Ok(())
@@ -53,7 +53,7 @@ pub fn rows_keep_their_order(databases: &[&Database], is_one_way: bool) -> Resul
                 let what = format!(
                     "{value} was written with the indexes {wanted:?}, and came to site {site} with {found:?}"
                 );
-                return Err(Failure::new(Broken::StatementOutOfOrder, what));
+                return Err(Failure::new(Violation::StatementOutOfOrder, what));
             }
         }
     }
@@ -68,7 +68,7 @@ fn indexes_by_value(database: &Database, foreign: bool) -> Vec<(u64, BTreeSet<u6
             indexes.entry(statement.table).or_default().insert(statement.number);
         } else if logged.foreign == foreign {
             for ((table, _), row) in logged.changes() {
-                let row = row.filter(|row| row.value < AGAIN);
+                let row = row.filter(|row| row.value < REPEATABLE_VALUES_FROM);
                 values.extend(row.map(|row| (row.value, indexes.get(&table).cloned().unwrap_or_default())));
             }
         }

@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
-use weft_core::feed::outbox::QueueMessage;
+use weft_core::outputs::feed::outbox::QueueMessage;
 
-use super::{Broken, Failure};
+use super::{Failure, Violation};
 use crate::sim::coverage::{Situation, saw};
 use crate::sim::database::Database;
-use crate::sim::row::{Row, RowPlace, TableId};
+use crate::sim::row::{ModelRowId, Row, TableId};
 
 /// Checks the messages of a sink so far. Returns what they still lack of the server's binlog, if anything.
 ///
@@ -21,12 +21,15 @@ pub fn lacking(
     database: &Database,
 ) -> Result<Option<String>, Failure> {
     let (mut ids, mut gtids) = (BTreeSet::new(), BTreeSet::new());
-    let mut rows: BTreeMap<RowPlace, Row> = BTreeMap::new();
+    let mut rows: BTreeMap<ModelRowId, Row> = BTreeMap::new();
     for message in messages {
         let id = message.id.as_str();
         if !ids.insert(id) {
             if is_exactly_once {
-                return Err(Failure::new(Broken::FeedRepeats, format!("message {id} was committed twice")));
+                return Err(Failure::new(
+                    Violation::FeedRepeats,
+                    format!("message {id} was committed twice"),
+                ));
             }
             saw(Situation::MessageRepeated);
             continue;
@@ -39,7 +42,7 @@ pub fn lacking(
         let known = rows.remove(&(table, row.id));
         if known != before.map(|(_, row)| row) {
             let what = format!("message {id} changes {before:?}, but earlier messages have left {known:?}");
-            return Err(Failure::new(Broken::FeedDiffers, what));
+            return Err(Failure::new(Violation::FeedDiffers, what));
         }
         rows.extend(after.map(|(table, row)| ((table, row.id), row)));
     }

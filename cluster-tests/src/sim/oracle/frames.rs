@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 
 use weft_actors::binlog::args::ReplicatorArgs;
 use weft_actors::ports::FrameRef;
-use weft_core::buffer::frame;
-use weft_core::catalog::UNLISTED;
-use weft_core::gtid::Gtid;
-use weft_core::key_hash::KeyHash;
-use weft_core::scn::{LogPosition, Scn};
-use weft_core::transaction::{Body, RowKind, Transaction, TransactionHeader};
-use weft_core::version::Version;
+use weft_core::capture::buffer::frame;
+use weft_core::common::catalog::UNLISTED;
+use weft_core::common::gtid::Gtid;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::{LogPosition, Scn};
+use weft_core::common::transaction::{Body, RowKind, Transaction, TransactionHeader};
+use weft_core::common::version::Version;
 
-use super::{Broken, Failure};
+use super::{Failure, Violation};
 use crate::sim::coverage::{Situation, saw};
-use crate::sim::database::Logged;
+use crate::sim::database::LoggedTransaction;
 use crate::sim::instance::Instance;
 use crate::sim::setup::{Scene, Setup};
 
@@ -36,7 +36,7 @@ pub struct FrameOracle {
     /// A node may read frames again without the ledger of their time.
     pub may_lack_bases: bool,
     /// The epoch in which capture last restarted after a gap.
-    begun_anew_in: u32,
+    resync_epoch: u32,
 }
 
 impl FrameOracle {
@@ -46,7 +46,7 @@ impl FrameOracle {
         self.before_gap = self.before_gap.min(kept);
     }
 
-    pub fn has(&self, logged: &Logged) -> bool {
+    pub fn has(&self, logged: &LoggedTransaction) -> bool {
         self.frames.contains_key(&(logged.gtid.server_id, logged.gtid.sequence))
     }
 
@@ -59,30 +59,30 @@ impl FrameOracle {
         setup: &Setup,
         instance: &Instance,
         bytes: Vec<FrameRef>,
-    ) -> Result<Option<(Logged, Vec<Transaction>)>, Failure> {
+    ) -> Result<Option<(LoggedTransaction, Vec<Transaction>)>, Failure> {
         let (frames, server) = (decode(&bytes), instance.server());
         let scn = frames[0].header.scn;
         let Some(Gtid::MariaDb(gtid)) = frames[0].header.gtid else {
             unreachable!("the model logs no others")
         };
-        if let Some(end) = server.gap_ends.last().filter(|end| end.epoch > self.begun_anew_in)
+        if let Some(end) = server.gap_ends.last().filter(|end| end.epoch > self.resync_epoch)
             && scn.epoch >= end.epoch
         {
             if self.lacks && gtid.sequence as usize <= end.skipped {
                 let what =
                     format!("capture of {} goes on at {scn}, before where it began anew", instance.name);
-                return Err(Failure::new(Broken::LossNotSeen, what));
+                return Err(Failure::new(Violation::LossNotSeen, what));
             }
             self.frames.clear();
-            (self.lacks, self.begun_anew_in) = (false, end.epoch);
+            (self.lacks, self.resync_epoch) = (false, end.epoch);
         }
         // A node that follows may still get frames of the history that is given up.
-        if scn.epoch < self.begun_anew_in {
+        if scn.epoch < self.resync_epoch {
             return Ok(None);
         }
         // A server that lost a transaction gives its GTID again, but in another file.
         let end = LogPosition { log_index: scn.log_index, log_pos: scn.log_pos };
-        let is_it = |logged: &&Logged| (logged.gtid, logged.end) == (gtid, end);
+        let is_it = |logged: &&LoggedTransaction| (logged.gtid, logged.end) == (gtid, end);
         // What a promoted server has lost may still be read of one before it, at that one's place.
         let lost = server
             .lost
@@ -91,13 +91,13 @@ impl FrameOracle {
             .or_else(|| server.logged_before.iter().find(is_it).filter(|logged| server.has_lost(logged)));
         if self.lacks && lost.is_none() && scn > self.newest {
             return Err(Failure::new(
-                Broken::LossNotSeen,
+                Violation::LossNotSeen,
                 format!("capture of {} goes on at {scn}", instance.name),
             ));
         }
         self.lacks |= lost.is_some();
         self.captured_to = self.captured_to.max(gtid.sequence);
-        if lost.is_none() && self.begun_anew_in == 0 {
+        if lost.is_none() && self.resync_epoch == 0 {
             self.before_gap = self.before_gap.max(gtid.sequence as usize);
         }
         self.newest = self.newest.max(scn);
@@ -126,7 +126,7 @@ impl FrameOracle {
         let [now, before] =
             [frames, known].map(|all| all.into_iter().map(|one| one.header).collect::<Vec<_>>());
         Err(Failure::new(
-            Broken::StampsDiffer,
+            Violation::StampsDiffer,
             format!("{scn} of {} is {now:?}, and was {before:?}", instance.name),
         ))
     }
@@ -144,9 +144,10 @@ pub fn waits(instance: &Instance, args: &ReplicatorArgs, frame: FrameRef) -> Res
     // The node may have passed another transaction of that GTID, which a crash took from the server.
     let is_given_again = instance.server().lost.iter().any(|lost| *gtid == Some(Gtid::MariaDb(lost.gtid)));
     match gtid.as_ref().is_some_and(|gtid| reached.gtids.has(gtid)) && !is_given_again {
-        true => {
-            Err(Failure::new(Broken::ClaimsTooMuch, format!("{scn} of {} waits: {reached:?}", args.instance)))
-        }
+        true => Err(Failure::new(
+            Violation::ClaimsTooMuch,
+            format!("{scn} of {} waits: {reached:?}", args.instance),
+        )),
         false => Ok(()),
     }
 }

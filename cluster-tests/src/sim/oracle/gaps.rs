@@ -4,18 +4,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use weft_core::filter::verdict::Verdict;
+use weft_core::transport::filter::verdict::Verdict;
 
-use super::{Broken, Failure};
+use super::{Failure, Violation};
 use crate::sim::coverage::{Situation, saw};
-use crate::sim::database::{BinlogEvent, Logged};
-use crate::sim::row::{self, AGAIN, Row, RowPlace, TableId};
+use crate::sim::database::{BinlogEvent, LoggedTransaction};
+use crate::sim::row::{self, ModelRowId, REPEATABLE_VALUES_FROM, Row, TableId};
 
 /// The rows that the site's applications changed while they had a value that another site may have set as well.
-pub fn common_rows_changed(binlog: &[Logged]) -> impl Iterator<Item = (TableId, Row)> {
+pub fn common_rows_changed(binlog: &[LoggedTransaction]) -> impl Iterator<Item = (TableId, Row)> {
     binlog.iter().filter(|logged| !logged.foreign).flat_map(|logged| &logged.events).filter_map(|event| {
         match *event {
-            BinlogEvent::Row { table, before: Some(before), .. } if before.value >= AGAIN => {
+            BinlogEvent::Row { table, before: Some(before), .. }
+                if before.value >= REPEATABLE_VALUES_FROM =>
+            {
                 Some((table, before))
             }
             _ => None,
@@ -30,11 +32,11 @@ pub fn common_rows_changed(binlog: &[Logged]) -> impl Iterator<Item = (TableId, 
 /// A row that was written there is gone without a word.
 pub fn losses_are_on_record(
     instance: &str,
-    binlog: &[Logged],
+    binlog: &[LoggedTransaction],
     gap: Range<usize>,
     elsewhere: &BTreeSet<(TableId, Row)>,
 ) -> Result<(), Failure> {
-    let mut unversioned: BTreeMap<RowPlace, Row> = BTreeMap::new();
+    let mut unversioned: BTreeMap<ModelRowId, Row> = BTreeMap::new();
     for (at, logged) in binlog.iter().enumerate().skip(gap.start) {
         for (place, row) in logged.changes() {
             if let Some(was) = unversioned.remove(&place).filter(|_| logged.foreign) {
@@ -42,18 +44,18 @@ pub fn losses_are_on_record(
                 if !has_record(logged, place) && !elsewhere.contains(&(place.0, was)) {
                     let what =
                         format!("{place:?} was {was:?} in the gap of {instance}, until {:?}", logged.end);
-                    return Err(Failure::new(Broken::NotOnRecord, what));
+                    return Err(Failure::new(Violation::NotOnRecord, what));
                 }
             }
             unversioned.extend(row.filter(|_| gap.contains(&at) && !logged.foreign).map(|row| (place, row)));
         }
         // Another site has set the same, which leaves no event: the row is that site's now, and has its version.
-        unversioned.retain(|place, row| row.value < AGAIN || !names(logged, *place));
+        unversioned.retain(|place, row| row.value < REPEATABLE_VALUES_FROM || !names(logged, *place));
     }
     Ok(())
 }
 
-fn names(logged: &Logged, (table, id): RowPlace) -> bool {
+fn names(logged: &LoggedTransaction, (table, id): ModelRowId) -> bool {
     let key = row::key(table, id);
     logged.events.iter().any(|event| {
         matches!(event, BinlogEvent::Mark { mark, .. } if mark.named.iter().any(|named| named.keys.contains(&key)))
@@ -61,7 +63,7 @@ fn names(logged: &Logged, (table, id): RowPlace) -> bool {
 }
 
 /// The record of a row that was evicted has the key of the row that took its value.
-fn has_record(logged: &Logged, (table, id): RowPlace) -> bool {
+fn has_record(logged: &LoggedTransaction, (table, id): ModelRowId) -> bool {
     logged.events.iter().any(|event| {
         matches!(*event, BinlogEvent::Conflict { key, verdict, .. }
             if key == row::key(table, id) || verdict == Verdict::LocalEvicted)

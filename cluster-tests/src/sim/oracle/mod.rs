@@ -5,9 +5,9 @@
 //! | `serving` | Which nodes believe that they serve an instance. |
 //! | `frames` | The frames in every node's event buffer. |
 //! | `versions` | The versions in those frames, and the rows that they belong to. |
-//! | `records` | That writes which lost are recorded in `weft.conflict`. |
+//! | `lost_writes` | That writes which lost are recorded in `weft.conflict`. |
 //! | `gaps` | The same for writes that were never captured. |
-//! | `families` | Orphans, and lost writes in tables with foreign keys. |
+//! | `foreign_keys` | Orphans, and lost writes in tables with foreign keys. |
 //! | `ddl` | How often each DDL statement runs, and its order among the rows. |
 //! | `rules` | Which row a conflict rule keeps. |
 //! | `feeds` | The messages at a sink. |
@@ -18,11 +18,11 @@
 pub(super) mod archive;
 pub(super) mod binlogs;
 pub(super) mod ddl;
-pub(super) mod families;
 pub(super) mod feeds;
+pub(super) mod foreign_keys;
 pub(super) mod frames;
 pub(super) mod gaps;
-mod records;
+mod lost_writes;
 pub(super) mod rules;
 pub(super) mod serving;
 pub(super) mod stops;
@@ -30,7 +30,7 @@ pub(super) mod versions;
 
 /// The invariant that an oracle found broken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Broken {
+pub enum Violation {
     /// This is not a failure. A node has reported that it dropped its versions, so nothing is guaranteed from
     /// here on.
     AtLimit,
@@ -97,12 +97,12 @@ pub enum Broken {
 /// What an oracle saw.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Failure {
-    pub broken: Broken,
+    pub broken: Violation,
     pub what: String,
 }
 
 impl Failure {
-    pub fn new(broken: Broken, what: impl Into<String>) -> Failure {
+    pub fn new(broken: Violation, what: impl Into<String>) -> Failure {
         Failure { broken, what: what.into() }
     }
 }

@@ -6,10 +6,10 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use weft_core::filter::referee::{PureRule, Rule};
-use weft_core::instance::InstanceId;
+use weft_core::common::instance::InstanceId;
+use weft_core::transport::filter::resolver::{PureRule, Rule};
 
-use super::{Broken, Failure};
+use super::{Failure, Violation};
 use crate::sim::coverage::{Situation, saw_if};
 use crate::sim::database::Database;
 use crate::sim::row::{Row, TableId};
@@ -40,7 +40,7 @@ pub fn right_rows_won(
             if !allowed.contains(&held) {
                 let what =
                     format!("{instance:?} has {held:?} for id {id}, and the last writes are {writes:?}");
-                return Err(Failure::new(Broken::WrongWinner, what));
+                return Err(Failure::new(Violation::WrongWinner, what));
             }
         }
     }

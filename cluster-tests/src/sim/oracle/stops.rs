@@ -3,19 +3,19 @@
 
 use std::collections::BTreeMap;
 
-use weft_actors::node::post::Post;
-use weft_actors::report::status::DirectionStatus;
-use weft_core::scn::Scn;
-use weft_core::stop::{Reason, StopCode};
+use weft_actors::direction_report::status::DirectionStatus;
+use weft_actors::node::instance_worker::InstanceWorker;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::{Reason, StopCode};
 
-use super::{Broken, Failure};
+use super::{Failure, Violation};
 use crate::sim::coverage::{Situation, saw, saw_if};
 use crate::sim::instance::Instance;
 
 /// Returns why capture is stopped until an operator intervenes, or `None` if it is not.
-pub fn halted(post: &Post) -> Option<Reason> {
-    let health = post.captured.as_ref()?.args.board.get();
-    health.standstill.filter(|why| health.lacks_history || why.is_gap())
+pub fn halted(worker: &InstanceWorker) -> Option<Reason> {
+    let health = worker.captured.as_ref()?.args.status_cell.get();
+    health.stop_reason.filter(|why| health.lacks_history || why.is_gap())
 }
 
 /// Whether the direction wants history that neither the event buffer nor the source has any more.
@@ -47,11 +47,11 @@ impl StopOracle {
     ///
     /// # Errors
     /// The run is at the limit of the guarantees.
-    pub fn overtaken(&mut self, post: &Post) -> Result<(), Failure> {
-        let why = post.captured.as_ref().and_then(|captured| captured.args.board.get().reason);
+    pub fn overtaken(&mut self, worker: &InstanceWorker) -> Result<(), Failure> {
+        let why = worker.captured.as_ref().and_then(|captured| captured.args.status_cell.get().reason);
         if let Some(why) = why.as_ref().filter(|why| why.code == StopCode::VersionsDropped) {
             saw(Situation::VersionsDropped);
-            return Err(Failure::new(Broken::AtLimit, why.to_string()));
+            return Err(Failure::new(Violation::AtLimit, why.to_string()));
         }
         let is_set_back = why.is_some_and(|why| why.code == StopCode::HistoryReread);
         saw_if(is_set_back && !self.was_set_back, Situation::SetBack);
@@ -63,19 +63,24 @@ impl StopOracle {
     ///
     /// # Errors
     /// Capture is halted though nothing was lost, or a change is refused.
-    pub fn look(&mut self, instance: &Instance, node: usize, post: &Post) -> Result<Vec<String>, Failure> {
+    pub fn look(
+        &mut self,
+        instance: &Instance,
+        node: usize,
+        worker: &InstanceWorker,
+    ) -> Result<Vec<String>, Failure> {
         let mut news = Vec::new();
-        if let Some(why) = halted(post).filter(|_| !self.was_halted) {
+        if let Some(why) = halted(worker).filter(|_| !self.was_halted) {
             let what = format!("{} is not captured: {why}", instance.name);
             if !instance.server().may_have_gap() {
-                return Err(Failure::new(Broken::StoppedForNothing, what));
+                return Err(Failure::new(Violation::StoppedForNothing, what));
             }
             self.was_halted = true;
             saw(Situation::CaptureStopped);
             news.push(what);
         }
-        for direction in &post.directions {
-            let status = direction.board.get();
+        for direction in &worker.directions {
+            let status = direction.status_cell.get();
             let seen = self.seen.entry((node, direction.from.clone())).or_default();
             // A refusal of the source hides the change for a while.
             let now = (status.stopped_at.or(seen.0.filter(|_| status.is_refused)), status.reason.clone());
@@ -85,7 +90,7 @@ impl StopOracle {
             let is_restarted = why.code == StopCode::TransactionRestarted;
             // Every change of the model fits: only one that goes in parts may have to come again.
             if status.stopped_at.is_some() && status.stopped_at != before.0 && !is_restarted {
-                return Err(Failure::new(Broken::StoppedForNothing, what));
+                return Err(Failure::new(Violation::StoppedForNothing, what));
             }
             // One that the target interrupts has its SCN, and one that the source takes back is a refusal.
             saw_if(is_restarted && status.stopped_at.is_none() && !status.is_refused, Situation::LargeCut);

@@ -3,21 +3,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use weft_core::instance::InstanceId;
-use weft_core::key_hash::KeyHash;
-use weft_core::scn::Scn;
-use weft_core::transaction::{RowKind, RowStamp, Transaction};
-use weft_core::version::Version;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::Scn;
+use weft_core::common::transaction::{RowKind, RowStamp, Transaction};
+use weft_core::common::version::Version;
 
-use super::records::RecordOracle;
-use super::{Broken, Failure};
+use super::lost_writes::RecordOracle;
+use super::{Failure, Violation};
 use crate::sim::coverage::{Situation, saw, saw_if};
-use crate::sim::database::{Database, Logged};
+use crate::sim::database::{Database, LoggedTransaction};
 use crate::sim::ports::copy::first_rows;
-use crate::sim::row::{self, LINKED, Row, RowPlace, TableId};
+use crate::sim::row::{self, LINKED, ModelRowId, Row, TableId};
 use crate::sim::setup::{Scene, Setup};
 use crate::sim::time::{BEGINNING, is_ahead};
-use crate::sim::topology::InstancePlace;
+use crate::sim::topology::ModelInstanceId;
 
 /// A batch is decided and committed within so many heartbeats of its target.
 const BATCH_HEARTBEATS: u32 = 10;
@@ -30,21 +30,21 @@ pub struct VersionOracle {
     /// Servers change rows without logging that, so the versions do not say what a row is.
     is_linked: bool,
     /// Whether capture may resume after the server or the ledger has lost captured changes.
-    begins_anew: bool,
+    may_resync: bool,
     /// What each key stands for.
-    places: BTreeMap<KeyHash, RowPlace>,
+    places: BTreeMap<KeyHash, ModelRowId>,
     /// The newest version of each key in each site's binlog, and where it was.
-    newest: BTreeMap<(usize, RowPlace), (Version, Scn)>,
+    newest: BTreeMap<(usize, ModelRowId), (Version, Scn)>,
     /// The same with keys that rows moved from, and those that got a version without an event.
-    known: BTreeMap<(usize, RowPlace), Version>,
+    known: BTreeMap<(usize, ModelRowId), Version>,
     /// Versions that local changes were given.
-    minted: BTreeSet<(RowPlace, Version)>,
+    minted: BTreeSet<(ModelRowId, Version)>,
     /// Those that were given by a clock that was ahead, and by changes of what it had written.
-    ahead: BTreeSet<(RowPlace, Version)>,
+    ahead: BTreeSet<(ModelRowId, Version)>,
     /// Sites whose clock was ahead, with how many heartbeats were right since.
     ahead_sites: BTreeMap<usize, u32>,
     /// Where the greatest version of each key puts it.
-    expected: BTreeMap<RowPlace, (Version, Option<Row>)>,
+    expected: BTreeMap<ModelRowId, (Version, Option<Row>)>,
     records: RecordOracle,
 }
 
@@ -55,10 +55,10 @@ impl VersionOracle {
             (0..LINKED.end).flat_map(|table| (1..=ids).map(move |id| (row::key(table, id), (table, id))));
         let first = (setup.scene == Scene::Copy).then(|| first_rows(setup).changes()).into_iter().flatten();
         let expected = first.map(|(place, row)| (place, (Version::copied(InstanceId(0)), row))).collect();
-        let begins_anew = setup.scene == Scene::Gap;
+        let may_resync = setup.scene == Scene::Gap;
         VersionOracle {
             expected,
-            begins_anew,
+            may_resync,
             merges: setup.merges,
             is_linked: setup.is_linked(),
             places: places.collect(),
@@ -83,8 +83,8 @@ impl VersionOracle {
     /// What does not hold.
     pub fn captured(
         &mut self,
-        at: InstancePlace,
-        logged: &Logged,
+        at: ModelInstanceId,
+        logged: &LoggedTransaction,
         frames: &[Transaction],
     ) -> Result<(), Failure> {
         if logged.is_heartbeat() {
@@ -141,9 +141,14 @@ impl VersionOracle {
     }
 
     /// Of linked tables: no transaction leaves a row with a lower version than it had.
-    fn check_rise(&mut self, site: usize, logged: &Logged, frames: &[Transaction]) -> Result<(), Failure> {
+    fn check_rise(
+        &mut self,
+        site: usize,
+        logged: &LoggedTransaction,
+        frames: &[Transaction],
+    ) -> Result<(), Failure> {
         let rows = frames.iter().filter_map(Transaction::rows).flat_map(|rows| &rows.rows);
-        let mut last: BTreeMap<RowPlace, Version> = BTreeMap::new();
+        let mut last: BTreeMap<ModelRowId, Version> = BTreeMap::new();
         for (place, version) in rows.filter_map(|row| Some((*self.places.get(&row.key)?, row.version))) {
             last.entry(place).and_modify(|last| *last = version.max(*last)).or_insert(version);
         }
@@ -153,7 +158,7 @@ impl VersionOracle {
             if version < *known && changes.iter().any(|(changed, _)| *changed == place) {
                 let what =
                     format!("site {site}: {place:?} fell from {known:?} to {version:?} at {:?}", logged.end);
-                return Err(Failure::new(Broken::VersionFell, what));
+                return Err(Failure::new(Violation::VersionFell, what));
             }
             *known = version.max(*known);
         }
@@ -162,14 +167,14 @@ impl VersionOracle {
 
     /// A row that is its own base is neither a repeat nor a conflict to whoever takes it. So the first of a key in a
     /// transaction is that only where the site had the version before, or gave it: to what it merged.
-    fn check_bases(&self, at: InstancePlace, frames: &[Transaction]) -> Result<(), Failure> {
+    fn check_bases(&self, at: ModelInstanceId, frames: &[Transaction]) -> Result<(), Failure> {
         let mut changed = BTreeSet::new();
         for row in frames.iter().filter_map(Transaction::rows).flat_map(|rows| &rows.rows) {
             let (place, version) = (self.places[&row.key], row.version);
             let is_new = self.known.get(&(at.site, place)) < Some(&version) && version.origin != at.id();
             if is_new && row.base == Some(version) && !changed.contains(&row.key) {
                 let what = format!("site {}: {place:?} at {} has {version:?}", at.site, frames[0].header.scn);
-                return Err(Failure::new(Broken::OwnBase, what));
+                return Err(Failure::new(Violation::OwnBase, what));
             }
             changed.extend(row.keys());
         }
@@ -180,7 +185,7 @@ impl VersionOracle {
     fn check_clock(
         &mut self,
         site: usize,
-        logged: &Logged,
+        logged: &LoggedTransaction,
         frame: &Transaction,
         whole: &[Transaction],
     ) -> Result<(), Failure> {
@@ -200,7 +205,7 @@ impl VersionOracle {
             if !is_explained {
                 let what =
                     format!("site {site}: {:?} at {} is {:?}", of(false).0, frame.header.scn, row.version);
-                return Err(Failure::new(Broken::FromTheFuture, what));
+                return Err(Failure::new(Violation::FromTheFuture, what));
             }
             self.ahead.insert(of(row.version.removed));
             self.ahead.extend(row.old_key().map(|old| (self.places[&old], row.version)));
@@ -210,15 +215,15 @@ impl VersionOracle {
 
     fn row(
         &mut self,
-        at: InstancePlace,
-        logged: &Logged,
+        at: ModelInstanceId,
+        logged: &LoggedTransaction,
         frame: &Transaction,
         row: &RowStamp,
         has_event: bool,
     ) -> Result<(), Failure> {
         let site = at.site;
         let (place, scn) = (self.places[&row.key], frame.header.scn.transaction());
-        if self.begins_anew && self.newest.get(&(site, place)).is_some_and(|(_, at)| at.epoch < scn.epoch) {
+        if self.may_resync && self.newest.get(&(site, place)).is_some_and(|(_, at)| at.epoch < scn.epoch) {
             self.newest.remove(&(site, place));
         }
         let newest = self.newest.entry((site, place)).or_insert((row.version, scn));
@@ -231,7 +236,7 @@ impl VersionOracle {
                 "site {site}: {place:?} fell from {before:?} (at {at}) to {:?} at {scn}",
                 row.version
             );
-            return Err(Failure::new(Broken::VersionFell, what));
+            return Err(Failure::new(Violation::VersionFell, what));
         }
         if row.version >= newest.0 {
             *newest = (row.version, scn);
@@ -249,12 +254,12 @@ impl VersionOracle {
                 || format!("site {site} took the foreign row {place:?} at {scn} for a change of its own");
             return match known {
                 true => Ok(()),
-                false => Err(Failure::new(Broken::ForeignTakenForLocal, what())),
+                false => Err(Failure::new(Violation::ForeignTakenForLocal, what())),
             };
         }
         if row.version.origin != at.id() {
             let what = format!("site {site}: the local change of {place:?} at {scn} is {:?}", row.version);
-            return Err(Failure::new(Broken::ForeignTakenForLocal, what));
+            return Err(Failure::new(Violation::ForeignTakenForLocal, what));
         }
         saw_if(row.version.time != logged.written(), Situation::StampRaised);
         let after = (row.after.len > 0).then(|| Row::read(frame.bytes(row.after)).1);
@@ -268,7 +273,7 @@ impl VersionOracle {
     }
 
     /// Of one transaction's changes of a key the last one counts.
-    fn expect(&mut self, place: RowPlace, version: Version, row: Option<Row>) {
+    fn expect(&mut self, place: ModelRowId, version: Version, row: Option<Row>) {
         let entry = self.expected.entry(place).or_insert((version, row));
         if version >= entry.0 {
             *entry = (version, row);
@@ -285,7 +290,7 @@ impl VersionOracle {
             let known = self.known.get(&(site, *place));
             if known != Some(greatest).filter(|greatest| !greatest.is_copied()) {
                 return Err(Failure::new(
-                    Broken::Lost,
+                    Violation::Lost,
                     format!("site {site} knows {place:?} as {known:?}, not {greatest:?}"),
                 ));
             }
@@ -305,14 +310,14 @@ impl VersionOracle {
     ///
     /// # Errors
     /// A site has something else there.
-    pub fn settled_at(&self, databases: &[(usize, &Database)], place: RowPlace) -> Result<(), Failure> {
+    pub fn settled_at(&self, databases: &[(usize, &Database)], place: ModelRowId) -> Result<(), Failure> {
         let expected = self.expected.get(&place).and_then(|(_, row)| *row);
         for (site, database) in databases {
             let held = database.tables[usize::from(place.0)].get(&place.1).copied();
             if held != expected {
                 let what =
                     format!("site {site} has {held:?} at {place:?}, the greatest version {expected:?}");
-                return Err(Failure::new(Broken::Lost, what));
+                return Err(Failure::new(Violation::Lost, what));
             }
         }
         Ok(())
@@ -332,7 +337,7 @@ impl VersionOracle {
             let rows = database.rows();
             if rows != first {
                 let what = differences(&format!("site {first_site}"), &first, &format!("site {site}"), &rows);
-                return Err(Failure::new(Broken::SitesDiffer, what));
+                return Err(Failure::new(Violation::SitesDiffer, what));
             }
         }
         let rows = self.expected.iter();
@@ -340,7 +345,7 @@ impl VersionOracle {
             rows.filter_map(|((table, _), (_, row))| row.map(|row| (*table, row))).collect();
         if first != expected && !self.is_linked {
             let what = differences("every site", &first, "the greatest versions", &expected);
-            return Err(Failure::new(Broken::Lost, what));
+            return Err(Failure::new(Violation::Lost, what));
         }
         Ok(())
     }

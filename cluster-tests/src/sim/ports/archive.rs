@@ -10,43 +10,43 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_actors::ports::archive::{ArchiveSource, BinlogDumps, ServerBinlog};
 use weft_actors::ports::{EventStream, SourceError, StreamFrom};
-use weft_core::archive::file::ServerFacts;
-use weft_core::binlog::begin::FIRST_EVENT;
-use weft_core::binlog::event::{EventHeader, EventType, HEADER_BYTES};
-use weft_core::binlog::events::Events;
-use weft_core::binlog::format::{Checksum, sealed};
-use weft_core::binlog::primary::Promotion;
-use weft_core::binlog::resume::{Resume, log_name, split_log_name};
-use weft_core::flavour::Flavour;
-use weft_core::gtid::{GtidPosition, MariaDbGtid};
-use weft_core::scn::LogPosition;
-use weft_core::stop::StopCode;
+use weft_core::capture::binlog::event::{EventHeader, EventType, HEADER_BYTES};
+use weft_core::capture::binlog::event_batch::Events;
+use weft_core::capture::binlog::format::{Checksum, sealed};
+use weft_core::capture::binlog::primary::Promotion;
+use weft_core::capture::binlog::resume::{Resume, log_name, split_log_name};
+use weft_core::capture::binlog::start_position::FIRST_EVENT;
+use weft_core::common::flavour::Flavour;
+use weft_core::common::gtid::{GtidPosition, MariaDbGtid};
+use weft_core::common::scn::LogPosition;
+use weft_core::common::stop::StopCode;
+use weft_core::outputs::archive::file::ServerFacts;
 
 use super::{ServerRoute, events};
 use crate::sim::database::{Database, LOG_BASE};
 use crate::sim::instance::ModelServer;
 use crate::sim::mutation::Mutation;
-use crate::sim::topology::InstancePlace;
+use crate::sim::topology::ModelInstanceId;
 
 /// The most transactions and file heads that a dump sends at once.
 const AT_ONCE: usize = 20;
 
 /// The events of all of the server's transactions. Their positions mean nothing.
-pub fn transaction_events(place: InstancePlace, database: &Database) -> Vec<Vec<u8>> {
+pub fn transaction_events(place: ModelInstanceId, database: &Database) -> Vec<Vec<u8>> {
     database.binlog.iter().flat_map(|logged| events::transaction(place, database.server_id, logged)).collect()
 }
 
 /// A place in a server's binlog.
 #[derive(Clone, Copy)]
 struct BinlogCursor {
-    place: InstancePlace,
+    place: ModelInstanceId,
     at: LogPosition,
     /// The index of the next transaction.
     next: usize,
 }
 
 impl BinlogCursor {
-    fn at_start_of(place: InstancePlace, database: &Database, log_index: u32) -> BinlogCursor {
+    fn at_start_of(place: ModelInstanceId, database: &Database, log_index: u32) -> BinlogCursor {
         let next = database.binlog.partition_point(|logged| logged.end.log_index < log_index);
         BinlogCursor { place, at: LogPosition { log_index, log_pos: FIRST_EVENT }, next }
     }
@@ -220,7 +220,7 @@ impl BinlogDumps for ArchiveDumps {
 
 /// A dump ends when any of these changes.
 fn connection_of(server: &ModelServer) -> (u32, u64, u64) {
-    (server.database.server_id, server.database.life, server.dumps_cut)
+    (server.database.server_id, server.database.incarnation, server.dumps_cut)
 }
 
 struct ArchiveDump {

@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
-use weft_core::cascade::{CascadeKey, CascadeRow, CascadeRows, CascadeStep, ChildChange, ChildQuery};
-use weft_core::flavour::Flavour;
-use weft_core::sink::step::Outcome;
-use weft_core::tables::TableName;
+use weft_core::apply::applier::step::Outcome;
+use weft_core::common::flavour::Flavour;
+use weft_core::common::tables::TableName;
+use weft_core::transport::cascade::{
+    CascadeKey, CascadeRow, CascadeRows, CascadeStep, ChildChange, ChildQuery,
+};
 
 use super::{copy, events};
 use crate::sim::coverage::{Situation, saw};
-use crate::sim::database::{BinlogEvent, Database, Denied, SessionId};
+use crate::sim::database::{BinlogEvent, Database, SessionId, StatementFailure};
 use crate::sim::row::{self, Row, TableId};
 
 /// `written` counts the rows that are done: a step that had to wait is run again with it.
@@ -18,7 +20,7 @@ pub(super) fn run(
     session: SessionId,
     step: &CascadeStep,
     written: &mut usize,
-) -> Result<Outcome, Denied> {
+) -> Result<Outcome, StatementFailure> {
     match step {
         CascadeStep::Lock(query) => {
             return Ok(Outcome::Children(Arc::new(children(database, session, query)?)));
@@ -51,7 +53,11 @@ fn table(name: &TableName) -> TableId {
     row::table_of(name).expect("keys link the model's tables")
 }
 
-fn children(database: &mut Database, session: SessionId, query: &ChildQuery) -> Result<CascadeRows, Denied> {
+fn children(
+    database: &mut Database,
+    session: SessionId,
+    query: &ChildQuery,
+) -> Result<CascadeRows, StatementFailure> {
     let ChildQuery { key, change, parents, among, .. } = query;
     let child = table(&key.child);
     let mut found = parents.children(Arc::new(copy::version(child)), CascadeRows::BYTES_MAX);
@@ -89,7 +95,7 @@ fn note_orphan(
     session: SessionId,
     key: &CascadeKey,
     image: &[u8],
-) -> Result<(), Denied> {
+) -> Result<(), StatementFailure> {
     let (child, Row { id, .. }) = Row::read(image);
     let Some(row) = database.lock_by_id(session, child, id)?.filter(|row| row.unique != 0) else {
         return Ok(());

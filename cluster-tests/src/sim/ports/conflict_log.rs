@@ -7,25 +7,27 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_actors::ports::TargetError;
-use weft_actors::referee::ports::{Arbiter, ArbiterError, Backlog, Docket, OpenCase, RowHold};
-use weft_core::filter::referee::{
-    Claim, ConflictingRow, Contest, Entry, Row as TextRow, Ruled, Ruling, Why, Winner,
+use weft_actors::resolver::ports::{
+    ConflictBacklog, ConflictWebhook, ConflictWebhookError, LockedConflictRow, OpenCase, PendingConflicts,
 };
-use weft_core::filter::verdict::Verdict;
-use weft_core::key_hash::KeyHash;
-use weft_core::scn::LogPosition;
-use weft_core::sink::step::{ConflictRecord, Isolation, ReadRow};
-use weft_core::time::Micros;
-use weft_core::version::Version;
+use weft_core::apply::applier::step::{ConflictRecord, Isolation, ReadRow};
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::LogPosition;
+use weft_core::common::time::Micros;
+use weft_core::common::version::Version;
+use weft_core::transport::filter::resolver::{
+    Claim, ConflictingRow, Contest, Entry, Resolution, Row as TextRow, Ruling, RulingReason, Winner,
+};
+use weft_core::transport::filter::verdict::Verdict;
 
 use super::ServerRoute;
 use crate::sim::coverage::{Situation, saw, saw_if};
 use crate::sim::database::conflict_log::{ConflictLogRow, ConflictLogWrite, RowConflict};
-use crate::sim::database::{BinlogEvent, Database, Denied, SessionId};
+use crate::sim::database::{BinlogEvent, Database, SessionId, StatementFailure};
 use crate::sim::instance::ModelServer;
 use crate::sim::mutation::Mutation;
-use crate::sim::row::{self, Row, RowPlace};
-use crate::sim::topology::InstancePlace;
+use crate::sim::row::{self, ModelRowId, Row};
+use crate::sim::topology::ModelInstanceId;
 
 /// How often the resolver tries to get a lock, and the most ticks between two tries.
 const TRIES_FOR_LOCK: u32 = 16;
@@ -96,7 +98,7 @@ impl ModelConflictLog {
         let (table, id) = conflict.place;
         OpenCase {
             key: conflict.key,
-            channel: self.0.instance.place.channel(InstancePlace::of(conflict.source.into()).site),
+            channel: self.0.instance.place.channel(ModelInstanceId::of(conflict.source.into()).site),
             table: row::name(table),
             row_key: vec![("id".to_owned(), id.to_string())],
         }
@@ -138,7 +140,7 @@ impl ModelConflictLog {
         };
         let mut hold = self.0.ask_target(begin).await?;
         let session = hold.session;
-        let lock = move |database: &mut Database| -> Result<(Option<Row>, LogPosition), Denied> {
+        let lock = move |database: &mut Database| -> Result<(Option<Row>, LogPosition), StatementFailure> {
             Ok((database.lock_by_id(session, table, id)?, database.position()))
         };
         let locked = hold.waiting_for_locks(lock).await?;
@@ -147,16 +149,16 @@ impl ModelConflictLog {
     }
 }
 
-impl Docket for ModelConflictLog {
+impl PendingConflicts for ModelConflictLog {
     fn open(&self, cases_max: usize) -> BoxFuture<'_, Result<Vec<OpenCase>, TargetError>> {
         self.0.ask_target(move |server| self.open_cases(&server.database, cases_max)).boxed()
     }
 
-    fn backlog(&self) -> BoxFuture<'_, Result<Backlog, TargetError>> {
+    fn backlog(&self) -> BoxFuture<'_, Result<ConflictBacklog, TargetError>> {
         let read = move |server: &mut ModelServer| {
             let open = server.database.open_conflicts();
             let age_us = open.first().map_or(0, |oldest| self.0.instance.now().since(oldest.recorded_at));
-            Backlog { open: open.len() as u64, oldest_age: Duration::from_micros(age_us) }
+            ConflictBacklog { open: open.len() as u64, oldest_age: Duration::from_micros(age_us) }
         };
         self.0.ask_target(read).boxed()
     }
@@ -165,8 +167,12 @@ impl Docket for ModelConflictLog {
         unreachable!("no operator replays a conflict")
     }
 
-    fn hold<'a>(&'a self, case: &'a OpenCase) -> BoxFuture<'a, Result<Box<dyn RowHold>, TargetError>> {
-        async move { self.lock_row(case).await.map(|hold| Box::new(hold) as Box<dyn RowHold>) }.boxed()
+    fn hold<'a>(
+        &'a self,
+        case: &'a OpenCase,
+    ) -> BoxFuture<'a, Result<Box<dyn LockedConflictRow>, TargetError>> {
+        async move { self.lock_row(case).await.map(|hold| Box::new(hold) as Box<dyn LockedConflictRow>) }
+            .boxed()
     }
 }
 
@@ -177,7 +183,7 @@ struct ModelRowHold {
     server_id: u32,
     position: LogPosition,
     key: KeyHash,
-    place: RowPlace,
+    place: ModelRowId,
     row: Option<Row>,
     /// The ids and rulings of the row's conflicts, as they were read.
     read: Vec<(u64, Ruling)>,
@@ -187,11 +193,11 @@ impl ModelRowHold {
     /// Repeats a statement for as long as it has to wait for a lock.
     async fn waiting_for_locks<T>(
         &self,
-        statement: impl Fn(&mut Database) -> Result<T, Denied>,
-    ) -> Result<Result<T, Denied>, TargetError> {
+        statement: impl Fn(&mut Database) -> Result<T, StatementFailure>,
+    ) -> Result<Result<T, StatementFailure>, TargetError> {
         for _ in 0..TRIES_FOR_LOCK {
             let result = self.way.ask_in(self.session, &statement).await?;
-            if !matches!(result, Err(Denied::Waits(_))) {
+            if !matches!(result, Err(StatementFailure::Waits(_))) {
                 return Ok(result);
             }
             self.way.pause(RETRY_TICKS).await;
@@ -200,7 +206,7 @@ impl ModelRowHold {
     }
 
     /// Writes the row that the ruling names, and closes the conflicts.
-    fn carry_out(&self, database: &mut Database, ruled: &Ruled) -> Result<(), Denied> {
+    fn carry_out(&self, database: &mut Database, ruled: &Resolution) -> Result<(), StatementFailure> {
         let (session, (table, id)) = (self.session, self.place);
         if let Some(entry) = ruled.write.filter(|_| !self.way.setup.has(Mutation::NoRuledRows)) {
             let loser = database.conflict_log()[entry as usize].conflict.loser();
@@ -236,7 +242,7 @@ impl ModelRowHold {
     }
 }
 
-impl RowHold for ModelRowHold {
+impl LockedConflictRow for ModelRowHold {
     fn fits(&self) -> bool {
         true
     }
@@ -271,13 +277,20 @@ impl RowHold for ModelRowHold {
         self.row.map(as_text)
     }
 
-    fn write<'a>(&'a mut self, ruled: &'a Ruled) -> BoxFuture<'a, Result<Result<(), Why>, TargetError>> {
+    fn write<'a>(
+        &'a mut self,
+        ruled: &'a Resolution,
+    ) -> BoxFuture<'a, Result<Result<(), RulingReason>, TargetError>> {
         let hold = &*self;
         async move {
             let written = hold.waiting_for_locks(move |database| hold.carry_out(database, ruled)).await?;
             Ok(written.map_err(|denied| {
-                assert_eq!(denied, Denied::Duplicate, "the row is locked, and the session is connected");
-                Why::DuplicateKey
+                assert_eq!(
+                    denied,
+                    StatementFailure::Duplicate,
+                    "the row is locked, and the session is connected"
+                );
+                RulingReason::DuplicateKey
             }))
         }
         .boxed()
@@ -305,16 +318,16 @@ impl Drop for ModelRowHold {
 /// A webhook that prefers the greater `value`, as its fallback rule does. It is slow, and often fails.
 pub struct ModelWebhook;
 
-impl Arbiter for ModelWebhook {
+impl ConflictWebhook for ModelWebhook {
     fn ask<'a>(
         &'a self,
         _: &'a OpenCase,
         contest: &'a Contest,
-    ) -> BoxFuture<'a, Result<Winner, ArbiterError>> {
+    ) -> BoxFuture<'a, Result<Winner, ConflictWebhookError>> {
         async move {
             tokio::time::sleep(Duration::from_millis(rand::random_range(0..200))).await;
             if rand::random_bool(0.3) {
-                return Err(ArbiterError::Timeout);
+                return Err(ConflictWebhookError::Timeout);
             }
             saw(Situation::WebhookDecided);
             let value = |claim: &Claim| claim.row.as_ref()?.get("value")?.as_ref()?.parse::<u64>().ok();

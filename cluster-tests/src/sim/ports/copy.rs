@@ -10,15 +10,15 @@ use futures::{FutureExt, StreamExt};
 use weft_actors::binlog::chunk::seal;
 use weft_actors::node::direction::RunningDirection;
 use weft_actors::node::fill::{ChunkQuery, ChunkSource, CopyError, fill};
-use weft_core::binlog::table_map::{ColumnShape, TableMap, TableShape};
-use weft_core::catalog::TableVersion;
-use weft_core::copy::chunk::{Chunk, ChunkRows, ChunkSize, KeyCursor};
-use weft_core::flavour::Flavour;
-use weft_core::scn::Scn;
+use weft_core::apply::copy::chunk::{Chunk, ChunkRows, ChunkSize, KeyCursor};
+use weft_core::capture::binlog::table_map::{ColumnShape, TableMap, TableShape};
+use weft_core::common::catalog::TableVersion;
+use weft_core::common::flavour::Flavour;
+use weft_core::common::scn::Scn;
 
 use super::{ServerRoute, events, source};
 use crate::sim::coverage::{Situation, saw_if};
-use crate::sim::database::{BinlogEvent, Database, Logged, SessionId};
+use crate::sim::database::{BinlogEvent, Database, LoggedTransaction, SessionId};
 use crate::sim::mutation::Mutation;
 use crate::sim::row::{self, Row, TABLES, TableId, WITH_UNIQUE};
 use crate::sim::setup::Setup;
@@ -27,7 +27,7 @@ use crate::sim::setup::Setup;
 const FIRST_VALUE: u64 = 1 << 50;
 
 /// What the sites that are not empty begin with.
-pub fn first_rows(setup: &Setup) -> Logged {
+pub fn first_rows(setup: &Setup) -> LoggedTransaction {
     let row = |table: TableId, id: u16| {
         let unique = if table == WITH_UNIQUE && id.is_multiple_of(2) { id } else { 0 };
         let after = Some(Row { id, unique, value: FIRST_VALUE + u64::from(TABLES * id + table) });
@@ -36,7 +36,7 @@ pub fn first_rows(setup: &Setup) -> Logged {
     let events =
         (0..TABLES).flat_map(|table| (1..=setup.ids * setup.eras).map(move |id| row(table, id))).collect();
     let gtid = "0-0-0".parse().expect("a GTID");
-    Logged { gtid, end: Default::default(), time: Default::default(), events, foreign: false }
+    LoggedTransaction { gtid, end: Default::default(), time: Default::default(), events, foreign: false }
 }
 
 pub struct ModelCopier {
@@ -121,7 +121,7 @@ impl ChunkSource for ModelCopier {
 fn select(database: &Database, query: &ChunkQuery, unseen: usize) -> ChunkRows {
     let table = TableId::from(query.table == row::name(WITH_UNIQUE));
     let seen = database.loaded.iter().chain(&database.binlog[..database.binlog.len().saturating_sub(unseen)]);
-    let all: BTreeMap<_, _> = seen.flat_map(Logged::changes).collect();
+    let all: BTreeMap<_, _> = seen.flat_map(LoggedTransaction::changes).collect();
     let behind = all.range((table, query.after.as_ref().map_or(0, id_of) + 1)..(table + 1, 0));
     let rows: Vec<Row> = behind.filter_map(|(_, row)| *row).take(query.size.rows as usize).collect();
     ChunkRows {

@@ -8,21 +8,21 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_actors::ports::TargetError;
 use weft_actors::ports::holding::{
-    SourceTables, StatementEntry, StatementRefusal, StatementSession, TableLook,
+    SourceTables, StatementEntry, StatementRefusal, StatementSession, TableAtServer,
 };
-use weft_core::binlog::settings::SessionSettings;
-use weft_core::ddl::objects::definition::{ObjectLook, ObjectQuestion};
-use weft_core::ddl::origin::StatementId;
-use weft_core::ddl::settlement::{SettledStatement, Settlement, StatementRecord};
-use weft_core::hold::approval::Coverage;
-use weft_core::hold::line::LineId;
-use weft_core::instance::DirectionName;
-use weft_core::instance::InstanceId;
-use weft_core::mark::Epoch;
-use weft_core::scn::{LogPosition, Scn};
-use weft_core::sink::rekey::RenameProgress;
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
+use weft_core::apply::applier::rekey::RenameProgress;
+use weft_core::apply::hold::approval::Coverage;
+use weft_core::apply::hold::queue::QueueId;
+use weft_core::capture::binlog::settings::SessionSettings;
+use weft_core::capture::ddl::objects::definition::{ObjectListing, ObjectRequest};
+use weft_core::capture::ddl::origin::StatementId;
+use weft_core::capture::ddl::settlement::{SettledStatement, Settlement, StatementRecord};
+use weft_core::capture::mark::Epoch;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::{LogPosition, Scn};
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
 
 use super::ServerRoute;
 use crate::sim::coverage::{Situation, saw, saw_if};
@@ -45,11 +45,11 @@ pub(super) fn accounted_for(database: &Database, source: u16, ids: &[StatementId
     rows.flat_map(|(_, row)| [Some(row.id), row.twin]).flatten().filter(|id| ids.contains(id)).collect()
 }
 
-fn look_at(database: &Database, table: &TableName) -> TableLook {
-    TableLook {
+fn look_at(database: &Database, table: &TableName) -> TableAtServer {
+    TableAtServer {
         definition: Some(format!("{:?}", database.added_indexes(table_id(table)))),
         key: vec![("id".to_owned(), false)],
-        ..TableLook::default()
+        ..TableAtServer::default()
     }
 }
 
@@ -137,11 +137,11 @@ impl StatementSession for ModelDdlSession {
         &'a mut self,
         table: &'a TableName,
         _: Micros,
-    ) -> BoxFuture<'a, Result<TableLook, TargetError>> {
+    ) -> BoxFuture<'a, Result<TableAtServer, TargetError>> {
         self.ask(move |database| look_at(database, table)).boxed()
     }
 
-    fn objects<'a>(&'a mut self, _: &'a ObjectQuestion) -> BoxFuture<'a, Result<ObjectLook, TargetError>> {
+    fn objects<'a>(&'a mut self, _: &'a ObjectRequest) -> BoxFuture<'a, Result<ObjectListing, TargetError>> {
         unreachable!("there are no stored objects")
     }
 
@@ -156,7 +156,7 @@ impl StatementSession for ModelDdlSession {
         &'a mut self,
         entry: StatementEntry<'a>,
         before: &'a str,
-        (line, epoch): (Option<LineId>, Epoch),
+        (line, epoch): (Option<QueueId>, Epoch),
     ) -> BoxFuture<'a, Result<(), TargetError>> {
         let session = &*self;
         let begin = move |database: &mut Database| {
@@ -228,7 +228,7 @@ impl SourceTables for ModelSourceTables {
         _: &'a str,
         table: &'a TableName,
         _: Micros,
-    ) -> BoxFuture<'a, Result<TableLook, String>> {
+    ) -> BoxFuture<'a, Result<TableAtServer, String>> {
         self.ask(move |database| look_at(database, table)).boxed()
     }
 
@@ -261,7 +261,11 @@ impl SourceTables for ModelSourceTables {
         self.ask(|_| Coverage::NotApproved).boxed()
     }
 
-    fn objects<'a>(&'a self, _: &'a str, _: &'a ObjectQuestion) -> BoxFuture<'a, Result<ObjectLook, String>> {
+    fn objects<'a>(
+        &'a self,
+        _: &'a str,
+        _: &'a ObjectRequest,
+    ) -> BoxFuture<'a, Result<ObjectListing, String>> {
         unreachable!("there are no stored objects")
     }
 

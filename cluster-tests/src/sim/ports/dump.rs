@@ -3,8 +3,8 @@
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_actors::ports::{EventStream, SourceError};
-use weft_core::binlog::events::Events;
-use weft_core::scn::LogPosition;
+use weft_core::capture::binlog::event_batch::Events;
+use weft_core::common::scn::LogPosition;
 
 use super::{ServerRoute, events};
 use crate::sim::coverage::{Situation, saw};
@@ -22,7 +22,7 @@ pub struct ModelDump {
     next: usize,
     /// These three are the server's, when the dump was opened.
     server_id: u32,
-    life: u64,
+    incarnation: u64,
     dumps_cut: u64,
     /// Number of the file that the reader knows to be in.
     file: u32,
@@ -39,9 +39,9 @@ impl ModelDump {
         next: usize,
         begins: Option<LogPosition>,
     ) -> ModelDump {
-        let (server_id, life, dumps_cut) =
-            (server.database.server_id, server.database.life, server.dumps_cut);
-        ModelDump { way, next, server_id, life, dumps_cut, file: 0, begins, events: Events::default() }
+        let (server_id, incarnation, dumps_cut) =
+            (server.database.server_id, server.database.incarnation, server.dumps_cut);
+        ModelDump { way, next, server_id, incarnation, dumps_cut, file: 0, begins, events: Events::default() }
     }
 
     /// Takes what is there now; nothing: wait.
@@ -51,8 +51,8 @@ impl ModelDump {
         let server = &mut *instance.server();
         let is_retired = server.database.server_id != self.server_id;
         let database = server.retired.as_ref().filter(|_| is_retired).unwrap_or(&server.database);
-        if (database.server_id, database.life, server.dumps_cut)
-            != (self.server_id, self.life, self.dumps_cut)
+        if (database.server_id, database.incarnation, server.dumps_cut)
+            != (self.server_id, self.incarnation, self.dumps_cut)
         {
             saw(Situation::DumpCut);
             return Err(SourceError::Unreachable("the server ended the dump".into()));

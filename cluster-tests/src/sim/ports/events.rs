@@ -3,18 +3,20 @@
 
 mod own_tables;
 
-use weft_core::binlog::event::{CHECKSUM_BYTES, EventHeader, EventType, FLAG_ARTIFICIAL, HEADER_BYTES};
-use weft_core::binlog::resume::log_name;
-use weft_core::binlog::rows::NO_FOREIGN_KEY_CHECKS;
-use weft_core::filter::referee::Ruling;
-use weft_core::mark::{Epoch, Mark};
-use weft_core::scn::LogPosition;
-use weft_core::time::Micros;
+use weft_core::capture::binlog::event::{
+    CHECKSUM_BYTES, EventHeader, EventType, FLAG_ARTIFICIAL, HEADER_BYTES,
+};
+use weft_core::capture::binlog::resume::log_name;
+use weft_core::capture::binlog::rows::NO_FOREIGN_KEY_CHECKS;
+use weft_core::capture::mark::{Epoch, Mark};
+use weft_core::common::scn::LogPosition;
+use weft_core::common::time::Micros;
+use weft_core::transport::filter::resolver::Ruling;
 
 use crate::sim::database::conflict_log::ConflictLogWrite;
-use crate::sim::database::{BinlogEvent, LOG_BASE, Logged, MarkId};
+use crate::sim::database::{BinlogEvent, LOG_BASE, LoggedTransaction, MarkId};
 use crate::sim::row::{self, LINKED, Row, TableId, UNIQUE_BIT};
-use crate::sim::topology::InstancePlace;
+use crate::sim::topology::ModelInstanceId;
 
 const SHORT: u8 = 2;
 const LONGLONG: u8 = 8;
@@ -84,7 +86,7 @@ fn format() -> Vec<u8> {
 }
 
 /// The events of a transaction, as the server with this id has them.
-pub fn transaction(place: InstancePlace, server_id: u32, logged: &Logged) -> Vec<Vec<u8>> {
+pub fn transaction(place: ModelInstanceId, server_id: u32, logged: &LoggedTransaction) -> Vec<Vec<u8>> {
     let end = logged.end.log_pos as u32;
     // Only the end of a transaction is a place to go on at.
     let within = Head {
@@ -184,8 +186,8 @@ fn row(head: Head, table: TableId, before: Option<Row>, after: Option<Row>) -> [
     [map, rows(head, kind, table as u8, 4, &images)]
 }
 
-fn mark(head: Head, place: InstancePlace, of: MarkId, epoch: Epoch, mark: &Mark) -> [Vec<u8>; 2] {
-    let source = InstancePlace::of(of.source.into());
+fn mark(head: Head, place: ModelInstanceId, of: MarkId, epoch: Epoch, mark: &Mark) -> [Vec<u8>; 2] {
+    let source = ModelInstanceId::of(of.source.into());
     let name = of.line.map_or_else(|| place.channel(source.site), |line| line.to_string());
     mark_row(head, [name.as_str(), source.name().as_str()], of.shard, epoch, mark)
 }

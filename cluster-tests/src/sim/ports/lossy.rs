@@ -7,9 +7,9 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_actors::ports::{PeerError, PeerStream, Peers};
-use weft_core::buffer::frame;
-use weft_core::link::message::{FromClient, FromServer, Hello};
-use weft_core::transaction::{Body, RowKind};
+use weft_core::capture::buffer::frame;
+use weft_core::common::transaction::{Body, RowKind};
+use weft_core::transport::link::message::{FromClient, FromServer, Hello};
 
 pub struct LossyPeers(pub Arc<dyn Peers>);
 

@@ -6,20 +6,20 @@ use futures::FutureExt;
 use weft_actors::ports::TargetError;
 use weft_actors::repair::ports::{KeyAndJson, RepairCall, RepairSession};
 use weft_actors::repair::rows::RestatedGroup;
-use weft_core::binlog::rows::RowsKind;
-use weft_core::binlog::write::row_event;
-use weft_core::flavour::Flavour;
-use weft_core::key_hash::KeyHash;
-use weft_core::mark::{Carried, Mark};
-use weft_core::scn::{LogPosition, Scn};
-use weft_core::sink::step::Isolation;
-use weft_core::time::Micros;
-use weft_core::verify::RowKey;
-use weft_core::version::Version;
+use weft_core::apply::applier::step::Isolation;
+use weft_core::apply::verify::RowKey;
+use weft_core::capture::binlog::rows::RowsKind;
+use weft_core::capture::binlog::write::row_event;
+use weft_core::capture::mark::{Carried, Mark};
+use weft_core::common::flavour::Flavour;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::{LogPosition, Scn};
+use weft_core::common::time::Micros;
+use weft_core::common::version::Version;
 
 use super::{ServerRoute, events};
 use crate::sim::coverage::{Situation, saw, saw_if};
-use crate::sim::database::{BinlogEvent, Database, Denied, SessionId};
+use crate::sim::database::{BinlogEvent, Database, SessionId, StatementFailure};
 use crate::sim::row::{self, Row, TableId};
 use crate::sim::time::now_ms;
 
@@ -87,7 +87,7 @@ fn lock_all(
     session: SessionId,
     table: TableId,
     keys: &[RowKey],
-) -> Result<Vec<LockedRow>, Denied> {
+) -> Result<Vec<LockedRow>, StatementFailure> {
     let lock = |id| database.lock_by_id(session, table, id).map(|row| LockedRow { table, id, row });
     keys.iter().map(id_of_key).map(lock).collect()
 }

@@ -7,14 +7,14 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_actors::binlog::ledger::SharedLedger;
 use weft_actors::ports::Session;
-use weft_core::mark::{Epoch, Mark};
-use weft_core::scn::LogPosition;
-use weft_core::sink::step::{Outcome, Step};
-use weft_core::transaction::note::RowNote;
+use weft_core::apply::applier::step::{Outcome, Step};
+use weft_core::capture::mark::{Epoch, Mark};
+use weft_core::common::scn::LogPosition;
+use weft_core::common::transaction::note::RowNote;
 
 use super::{ServerRoute, conflict_log, statement};
 use crate::sim::coverage::{Situation, saw, saw_if};
-use crate::sim::database::{Database, Denied, MarkId, SessionId};
+use crate::sim::database::{Database, MarkId, SessionId, StatementFailure};
 use crate::sim::instance::ModelServer;
 use crate::sim::mutation::Mutation;
 use crate::sim::row::Row;
@@ -41,13 +41,13 @@ pub struct ModelSession {
 }
 
 impl ModelSession {
-    fn carry_out(&mut self, server: &mut ModelServer, step: &Step) -> Result<Outcome, Denied> {
+    fn carry_out(&mut self, server: &mut ModelServer, step: &Step) -> Result<Outcome, StatementFailure> {
         let has_moved = matches!(step, Step::Begin(_)) && self.server_id != server.database.server_id;
         if has_moved && self.way.setup.has(Mutation::NoServerInFence) {
             (self.id, self.server_id) = (server.database.connect(), server.database.server_id);
         }
         if !server.database.is_connected(self.id) {
-            return Err(Denied::Gone);
+            return Err(StatementFailure::Gone);
         }
         // A connection breaks most easily where the server works longest.
         let commits = matches!(step, Step::Commit);
@@ -58,7 +58,7 @@ impl ModelSession {
             }
             saw(Situation::ConnectionLost);
             server.database.disconnect(self.id);
-            return Err(Denied::Gone);
+            return Err(StatementFailure::Gone);
         }
         if self.way.setup.rule_at(self.way.instance.place.site).is_some() {
             self.record_for_rule(&mut server.database, step)?;
@@ -87,7 +87,7 @@ impl ModelSession {
     }
 
     /// Records conflicts together with their rows, which the conflict resolver needs.
-    fn record_for_rule(&mut self, database: &mut Database, step: &Step) -> Result<(), Denied> {
+    fn record_for_rule(&mut self, database: &mut Database, step: &Step) -> Result<(), StatementFailure> {
         match step {
             Step::ReadRows(reads) => {
                 self.rows_read =
@@ -105,7 +105,7 @@ impl ModelSession {
         Ok(())
     }
 
-    fn write_mark(&self, server: &mut ModelServer, mut mark: Mark) -> Result<Outcome, Denied> {
+    fn write_mark(&self, server: &mut ModelServer, mut mark: Mark) -> Result<Outcome, StatementFailure> {
         let is_restating = mark.notes.iter().any(|noted| noted.note == RowNote::Restated);
         saw_if(is_restating, Situation::Restated);
         saw_if(!mark.requests.is_empty(), Situation::Requested);
@@ -120,7 +120,7 @@ impl ModelSession {
         Ok(if is_ours { Outcome::Ok } else { Outcome::Fenced })
     }
 
-    fn commit(&self, server: &mut ModelServer) -> Result<Outcome, Denied> {
+    fn commit(&self, server: &mut ModelServer) -> Result<Outcome, StatementFailure> {
         server.database.commit(self.id, self.way.instance.now())?;
         let read = self.ledger.as_ref().map(|ledger| ledger.server_id());
         // 0: the node follows another one by now, and has dropped its ledger.
@@ -138,10 +138,10 @@ impl Session for ModelSession {
             for _ in 0..LOCK_TRIES {
                 match way.ask(|server| self.carry_out(server, &step)).await {
                     Some(Ok(outcome)) => return outcome,
-                    Some(Err(Denied::Waits(_))) => way.pause(LOCK_POLL_TICKS).await,
-                    Some(Err(Denied::Duplicate)) => return Outcome::DuplicateKey,
-                    Some(Err(Denied::Missing)) => return Outcome::MissingRow,
-                    Some(Err(Denied::Gone)) | None => return Outcome::ConnectionLost,
+                    Some(Err(StatementFailure::Waits(_))) => way.pause(LOCK_POLL_TICKS).await,
+                    Some(Err(StatementFailure::Duplicate)) => return Outcome::DuplicateKey,
+                    Some(Err(StatementFailure::Missing)) => return Outcome::MissingRow,
+                    Some(Err(StatementFailure::Gone)) | None => return Outcome::ConnectionLost,
                 }
             }
             match way.ask(|server| server.database.roll_back(self.id)).await {

@@ -11,18 +11,18 @@ use weft_actors::ports::{
     SourceIdentity, SourceMetadata, SourceReader, SourceWriter, StreamFrom, TableFacts,
 };
 use weft_actors::testing::buffer::ModelBuffer;
-use weft_core::binlog::begin::{BinlogPlace, StartAt};
-use weft_core::binlog::epochs::EarlierEpochs;
-use weft_core::binlog::primary::LastCaptured;
-use weft_core::binlog::resume::{Resume, log_name, split_log_name};
-use weft_core::catalog::{ForeignKey, UniqueKey};
-use weft_core::gtid::Gtid;
-use weft_core::key::PRIMARY;
-use weft_core::scn::{LogPosition, Scn};
-use weft_core::stamp::ClockQuestion;
-use weft_core::stop::StopCode;
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
+use weft_core::capture::binlog::epochs::EarlierEpochs;
+use weft_core::capture::binlog::primary::LastCaptured;
+use weft_core::capture::binlog::resume::{Resume, log_name, split_log_name};
+use weft_core::capture::binlog::start_position::{StartAt, StartPosition};
+use weft_core::capture::key::PRIMARY;
+use weft_core::capture::stamp::ClockRequest;
+use weft_core::common::catalog::{ForeignKey, UniqueKey};
+use weft_core::common::gtid::Gtid;
+use weft_core::common::scn::{LogPosition, Scn};
+use weft_core::common::stop::StopCode;
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
 
 use super::ServerRoute;
 use super::dump::ModelDump;
@@ -157,12 +157,12 @@ impl SourceReader for ModelSource {
         .boxed()
     }
 
-    fn locate<'a>(&'a self, at: &'a StartAt) -> BoxFuture<'a, Result<BinlogPlace, SourceError>> {
+    fn locate<'a>(&'a self, at: &'a StartAt) -> BoxFuture<'a, Result<StartPosition, SourceError>> {
         let StartAt::File { file, position } = at.clone() else { unreachable!("all channels begin now") };
         let find = move |server: &mut ModelServer| {
             let before = server.database.dump(&Resume::At { file: file.clone(), position });
             let gtids = server.database.gtids_of(before.map_err(|why| lost(&why))?);
-            Ok(BinlogPlace { file, position, gtids })
+            Ok(StartPosition { file, position, gtids })
         };
         async move { self.ask(find).await? }.boxed()
     }
@@ -191,7 +191,7 @@ impl SourceWriter for ModelSource {
         self.ask(|server| server.capture.clone()).boxed()
     }
 
-    fn begin(&self, _: Option<BinlogPlace>) -> BoxFuture<'_, Result<CaptureStart, SourceError>> {
+    fn begin(&self, _: Option<StartPosition>) -> BoxFuture<'_, Result<CaptureStart, SourceError>> {
         self.ask(|server| {
             if let Some(begun) = &server.capture {
                 return begun.clone();
@@ -269,7 +269,7 @@ impl SourceWriter for ModelSource {
         .boxed()
     }
 
-    fn clock(&self, question: ClockQuestion) -> BoxFuture<'_, Result<Micros, SourceError>> {
+    fn clock(&self, question: ClockRequest) -> BoxFuture<'_, Result<Micros, SourceError>> {
         self.ask(move |server| *server.clocks.entry(question).or_insert(self.way.instance.now())).boxed()
     }
 

@@ -2,18 +2,20 @@
 
 use std::sync::Arc;
 
-use weft_core::binlog::rows::RowsKind;
-use weft_core::binlog::write::row_event;
-use weft_core::filter::verdict::Verdict;
-use weft_core::flavour::Flavour;
-use weft_core::sink::merge::{Derivations, HeldRow, HeldTable};
-use weft_core::sink::step::{Found, LockBy, LockRow, Outcome, ReadRow, RowSeen, RowWrite, Step, WriteOp};
-use weft_core::time::Micros;
-use weft_core::transaction::Span;
+use weft_core::apply::applier::merge::{Derivations, TargetRow, TargetRowLayout};
+use weft_core::apply::applier::step::{
+    Found, LockBy, LockRow, Outcome, ReadRow, RowSeen, RowWrite, Step, WriteOp,
+};
+use weft_core::capture::binlog::rows::RowsKind;
+use weft_core::capture::binlog::write::row_event;
+use weft_core::common::flavour::Flavour;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::Span;
+use weft_core::transport::filter::verdict::Verdict;
 
 use super::cascade;
 use crate::sim::coverage::{Situation, saw_if};
-use crate::sim::database::{Database, Denied, SessionId};
+use crate::sim::database::{Database, SessionId, StatementFailure};
 use crate::sim::row::{self, LINKED, Row};
 
 /// Carries out a step that is neither a mark nor a commit. `written` counts the rows of a `Write` that are
@@ -30,7 +32,7 @@ pub fn run(
     step: &Step,
     now: Micros,
     written: &mut usize,
-) -> Result<Outcome, Denied> {
+) -> Result<Outcome, StatementFailure> {
     match step {
         Step::Begin(isolation) => database.begin(session, *isolation, now)?,
         Step::Lock(rows) => return Ok(Outcome::Locked(lock(database, session, rows)?)),
@@ -79,7 +81,11 @@ pub fn run(
     Ok(Outcome::Ok)
 }
 
-fn lock(database: &mut Database, session: SessionId, rows: &[LockRow]) -> Result<Vec<Found>, Denied> {
+fn lock(
+    database: &mut Database,
+    session: SessionId,
+    rows: &[LockRow],
+) -> Result<Vec<Found>, StatementFailure> {
     let lock_one = |want: &LockRow| {
         let (table, row) = Row::read(want.delivery.transaction.bytes(want.image));
         Ok(match want.by {
@@ -88,7 +94,7 @@ fn lock(database: &mut Database, session: SessionId, rows: &[LockRow]) -> Result
                 None => Found::No,
             },
             LockBy::Reading => match database.lock_by_id(session, table, row.id)? {
-                Some(row) => Found::Row(HeldRow { table: held_table(want), image: row.image(table) }),
+                Some(row) => Found::Row(TargetRow { table: held_table(want), image: row.image(table) }),
                 None => Found::No,
             },
             LockBy::UniqueKey(_) => match database.lock_by_unique(session, table, row.unique)? {
@@ -128,11 +134,11 @@ fn seen(database: &Database, read: &ReadRow) -> RowSeen {
 }
 
 /// All sites have the same tables.
-fn held_table(want: &LockRow) -> Arc<HeldTable> {
+fn held_table(want: &LockRow) -> Arc<TargetRowLayout> {
     let version = (*want.delivery.tables[usize::from(want.table)]).clone();
     let map = want.delivery.table_map(want.table).expect("capture has read it").into_owned();
     let places = (0..version.columns.len()).map(Some).collect();
-    Arc::new(HeldTable {
+    Arc::new(TargetRowLayout {
         version,
         map,
         flavour: Flavour::MariaDb,
@@ -142,7 +148,7 @@ fn held_table(want: &LockRow) -> Arc<HeldTable> {
     })
 }
 
-fn put(database: &mut Database, session: SessionId, write: &RowWrite) -> Result<(), Denied> {
+fn put(database: &mut Database, session: SessionId, write: &RowWrite) -> Result<(), StatementFailure> {
     let read = |span: Span| Row::read(write.delivery.transaction.bytes(span));
     match write.op {
         WriteOp::Insert { after } => {
@@ -161,7 +167,7 @@ fn put(database: &mut Database, session: SessionId, write: &RowWrite) -> Result<
             let (table, row) = read(image);
             match database.lock_by_unique(session, table, row.unique)? {
                 Some(holder) if holder.id != row.id => database.delete(session, table, holder.id),
-                _ => Err(Denied::Missing),
+                _ => Err(StatementFailure::Missing),
             }
         }
     }

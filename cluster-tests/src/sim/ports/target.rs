@@ -10,28 +10,28 @@ use futures::future::BoxFuture;
 use weft_actors::binlog::ledger::SharedLedger;
 use weft_actors::ports::{Recovered, Session, Target, TargetError, WatermarkStore};
 use weft_actors::testing::store::ModelStore;
-use weft_core::cascade::CascadeGraph;
-use weft_core::channel::recovery::{StoredWatermark, start_after};
-use weft_core::hold::line::LineId;
-use weft_core::mark::{Epoch, Mark};
-use weft_core::scn::Scn;
-use weft_core::sink::step::Isolation;
-use weft_core::time::Micros;
+use weft_core::apply::applier::step::Isolation;
+use weft_core::apply::hold::queue::QueueId;
+use weft_core::capture::mark::{Epoch, Mark};
+use weft_core::common::scn::Scn;
+use weft_core::common::time::Micros;
+use weft_core::transport::cascade::CascadeGraph;
+use weft_core::transport::channel::recovery::{StoredWatermark, start_after};
 
 use super::ServerRoute;
 use super::session::{LOCK_POLL_TICKS, LOCK_TRIES, ModelSession};
 use crate::sim::coverage::{Situation, saw, saw_if};
-use crate::sim::database::{Denied, MarkId};
+use crate::sim::database::{MarkId, StatementFailure};
 use crate::sim::instance::ModelServer;
 use crate::sim::mutation::Mutation;
-use crate::sim::topology::InstancePlace;
+use crate::sim::topology::ModelInstanceId;
 
 /// The target behind a way, for the direction from one source.
 pub struct ModelTarget {
     way: ServerRoute,
-    source: InstancePlace,
+    source: ModelInstanceId,
     /// The held-table queue whose marks it uses. None is the main line.
-    line: Option<LineId>,
+    line: Option<QueueId>,
     cascades: Arc<CascadeGraph>,
     /// These two are the node's. No server sees them; oracles, coverage and mutations do.
     store: ModelStore,
@@ -46,7 +46,7 @@ type FoundEpochs = Option<(Epoch, Epoch, Vec<(u16, Mark)>)>;
 impl ModelTarget {
     pub fn new(
         way: ServerRoute,
-        source: InstancePlace,
+        source: ModelInstanceId,
         cascades: CascadeGraph,
         store: ModelStore,
         ledger: Option<Arc<SharedLedger>>,
@@ -122,7 +122,7 @@ impl ModelTarget {
         shards: u16,
         start: Option<Scn>,
         skips_to: Scn,
-    ) -> Result<FoundEpochs, Denied> {
+    ) -> Result<FoundEpochs, StatementFailure> {
         let database = &mut server.database;
         let now = self.way.instance.now();
         let is_others = database.marks.get(&self.mark_id(0)).is_some_and(|mark| mark.epoch > self.raised().0);

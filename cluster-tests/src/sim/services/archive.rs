@@ -11,9 +11,9 @@ use tokio::time::sleep;
 use weft_actors::archiver::mirror::{ArchivePart, ArchivePeers, ArchiveRequest};
 use weft_actors::archiver::{ArchiveDuty, Archiver, ArchiverArgs};
 use weft_actors::node::facts::service_order;
-use weft_actors::node::post::Post;
-use weft_core::binlog::resume::CapturedServer;
-use weft_core::site::Member;
+use weft_actors::node::instance_worker::InstanceWorker;
+use weft_core::capture::binlog::resume::CapturedServer;
+use weft_core::cluster::site::Member;
 
 use super::ServiceHost;
 use super::archive_disk::ModelArchive;
@@ -50,26 +50,26 @@ async fn run(archiver: Arc<Archiver>) {
 
 async fn attend(host: Arc<ServiceHost>, group: usize, archiver: Arc<Archiver>) {
     loop {
-        let now = duty(&host, &host.posts[group]);
+        let now = duty(&host, &host.workers[group]);
         archiver.duty.send_if_modified(|before| std::mem::replace(before, now.clone()) != now);
         sleep(LOOK_EVERY).await;
     }
 }
 
-fn duty(host: &ServiceHost, post: &Post) -> ArchiveDuty {
-    let capture = post.captured.as_ref().filter(|_| post.is_served()).map(|captured| &captured.args);
+fn duty(host: &ServiceHost, worker: &InstanceWorker) -> ArchiveDuty {
+    let capture = worker.captured.as_ref().filter(|_| worker.is_served()).map(|captured| &captured.args);
     let (health, members) =
-        (capture.map(|args| args.board.get()).unwrap_or_default(), host.members.borrow().clone());
-    let mut others = host.nodes_of(&post.instance);
+        (capture.map(|args| args.status_cell.get()).unwrap_or_default(), host.members.borrow().clone());
+    let mut others = host.nodes_of(&worker.instance);
     others.retain(|node| *node != host.name && members.get(node).is_some_and(|member| member.alive));
-    others.sort_by_key(|node| service_order(&members, &post.instance, node));
+    others.sort_by_key(|node| service_order(&members, &worker.instance, node));
     ArchiveDuty {
         serves: capture.is_some(),
         captured: capture
             .filter(|_| health.captures)
             .and_then(|args| CapturedServer::newest_of(&args.buffer.catalog())),
         capture_runs: health.captures && health.running,
-        standstill: health.standstill,
+        stop_reason: health.stop_reason,
         is_read_by_channel: true,
         others: others
             .into_iter()

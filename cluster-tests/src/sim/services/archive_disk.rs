@@ -7,18 +7,18 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use weft_actors::board::Board;
 use weft_actors::ports::StoreError;
 use weft_actors::ports::archive::{Archive, ArchivedBytes, ListingWatch, WritableArchive};
-use weft_core::archive::file::{ArchiveFile, ArchivePlace};
-use weft_core::archive::listing::{ListedFile, Listing};
-use weft_core::archive::scan::FileScanner;
+use weft_actors::shared_cell::SharedCell;
+use weft_core::outputs::archive::file::{ArchiveFile, ArchivePosition};
+use weft_core::outputs::archive::listing::{ListedFile, Listing};
+use weft_core::outputs::archive::scan::FileScanner;
 
 use crate::sim::coverage::{Situation, saw_if};
 
 /// The files of one archive by number. Clones have the same content.
 #[derive(Clone, Default)]
-pub struct ArchiveDisk(Board<BTreeMap<u32, StoredFile>>);
+pub struct ArchiveDisk(SharedCell<BTreeMap<u32, StoredFile>>);
 
 #[derive(Clone)]
 struct StoredFile {
@@ -31,7 +31,7 @@ struct StoredFile {
 impl ArchiveDisk {
     /// An independent disk with the same files.
     pub fn snapshot(&self) -> ArchiveDisk {
-        ArchiveDisk(Board::new(self.0.get()))
+        ArchiveDisk(SharedCell::new(self.0.get()))
     }
 
     /// The newest file is cut anywhere after what was synced.
@@ -55,7 +55,7 @@ pub struct ModelArchive {
     disk: ArchiveDisk,
     listing: watch::Sender<Arc<Listing>>,
     newest: Mutex<Option<(ArchiveFile, FileScanner)>>,
-    grew_at: Board<Option<Instant>>,
+    grew_at: SharedCell<Option<Instant>>,
 }
 
 impl ModelArchive {
@@ -65,7 +65,7 @@ impl ModelArchive {
             disk,
             listing: watch::Sender::default(),
             newest: Mutex::default(),
-            grew_at: Board::default(),
+            grew_at: SharedCell::default(),
         }
     }
 
@@ -168,13 +168,13 @@ impl WritableArchive for ModelArchive {
         self.load()
     }
 
-    fn part(&self, at: Option<ArchivePlace>) {
+    fn part(&self, at: Option<ArchivePosition>) {
         if self.listing().parted != at {
             self.change_listing(|listing| listing.parted = at);
         }
     }
 
-    fn share(&self, to: Option<ArchivePlace>) {
+    fn share(&self, to: Option<ArchivePosition>) {
         if self.listing().shared != to {
             self.change_listing(|listing| listing.shared = to);
         }

@@ -5,37 +5,37 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use weft_actors::board::Board;
 use weft_actors::feed::reader::{ExistingRows, FeedReader};
 use weft_actors::ports::sink::{Publisher, SinkError};
 use weft_actors::publisher::ports::{FeedParts, SinkPorts};
 use weft_actors::publisher::{self, PublisherArgs};
+use weft_actors::shared_cell::SharedCell;
 use weft_actors::site::Group;
-use weft_core::feed::batching::BatchRules;
-use weft_core::feed::captured::{CapturedFeed, CapturedFeeds};
-use weft_core::feed::error::FeedError;
-use weft_core::feed::existing::ExistingChunk;
-use weft_core::feed::outbox::Routing;
-use weft_core::feed::position::{CopyCursor, FeedPosition, FeedStart};
-use weft_core::feed::select::FeedView;
-use weft_core::filter::transform::Transforms;
+use weft_core::outputs::feed::batching::BatchRules;
+use weft_core::outputs::feed::captured::{CapturedFeed, CapturedFeeds};
+use weft_core::outputs::feed::error::FeedError;
+use weft_core::outputs::feed::existing::ExistingChunk;
+use weft_core::outputs::feed::outbox::Routing;
+use weft_core::outputs::feed::position::{CopyCursor, FeedPosition, FeedStart};
+use weft_core::outputs::feed::select::FeedView;
+use weft_core::transport::filter::transform::Transforms;
 
 use super::ServiceHost;
 use super::sink::{ModelPublisher, is_exactly_once};
 use crate::sim::setup::{Scene, Setup};
-use crate::sim::topology::{InstancePlace, tables};
+use crate::sim::topology::{ModelInstanceId, tables};
 
-fn feed_name(place: InstancePlace) -> String {
+fn feed_name(place: ModelInstanceId) -> String {
     format!("changes{}", place.id().0)
 }
 
 /// The feeds that the instance's capture is configured with.
-pub fn captured_feeds(setup: &Setup, place: InstancePlace) -> CapturedFeeds {
+pub fn captured_feeds(setup: &Setup, place: ModelInstanceId) -> CapturedFeeds {
     let feed = || (feed_name(place), CapturedFeed { tables: tables(), is_sent: true });
     CapturedFeeds(BTreeMap::from_iter((setup.service == Some(Scene::Feeds)).then(feed)))
 }
 
-fn view(setup: &Setup, place: InstancePlace) -> FeedView {
+fn view(setup: &Setup, place: ModelInstanceId) -> FeedView {
     FeedView {
         name: feed_name(place),
         instance: place.name(),
@@ -47,10 +47,13 @@ fn view(setup: &Setup, place: InstancePlace) -> FeedView {
 }
 
 pub(super) fn start(host: &Arc<ServiceHost>, group: &Group) {
-    for (instance, post) in host.instances.iter().zip(&host.posts).filter(|(_, post)| post.captured.is_some())
+    for (instance, worker) in
+        host.instances.iter().zip(&host.workers).filter(|(_, worker)| worker.captured.is_some())
     {
-        let (place, board) = (instance.place, Board::default());
-        host.services.feed_statuses.update(|all| all.insert((host.name.clone(), place.group), board.clone()));
+        let (place, status_cell) = (instance.place, SharedCell::default());
+        host.services
+            .feed_statuses
+            .update(|all| all.insert((host.name.clone(), place.group), status_cell.clone()));
         let topic = "{schema}.{table}".to_owned();
         let args = PublisherArgs {
             feed: feed_name(place),
@@ -60,11 +63,11 @@ pub(super) fn start(host: &Arc<ServiceHost>, group: &Group) {
             digest: view(&host.setup, place).digest(),
             is_exact: is_exactly_once(place),
             batching: BatchRules { in_transactions: is_exactly_once(place), is_webhook: false },
-            post: post.clone(),
+            worker: worker.clone(),
             group: group.clone(),
             clock: host.clock.clone(),
             ports: Arc::new(ModelSinkPorts { host: host.clone(), place }),
-            board,
+            status_cell,
         };
         tokio::spawn(publisher::run(args));
     }
@@ -72,7 +75,7 @@ pub(super) fn start(host: &Arc<ServiceHost>, group: &Group) {
 
 struct ModelSinkPorts {
     host: Arc<ServiceHost>,
-    place: InstancePlace,
+    place: ModelInstanceId,
 }
 
 impl SinkPorts for ModelSinkPorts {
@@ -83,7 +86,7 @@ impl SinkPorts for ModelSinkPorts {
 
     fn read(&self, after: FeedPosition) -> BoxFuture<'_, Result<Box<dyn FeedParts>, FeedError>> {
         let captured =
-            self.host.posts[self.place.group].captured.as_ref().expect("the feed's instance is captured");
+            self.host.workers[self.place.group].captured.as_ref().expect("the feed's instance is captured");
         let (args, view) = (captured.args.clone(), view(&self.host.setup, self.place));
         async move {
             let reader =

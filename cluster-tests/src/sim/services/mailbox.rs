@@ -8,7 +8,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
-use weft_actors::board::Board;
+use weft_actors::shared_cell::SharedCell;
 
 use crate::sim::net::Net;
 
@@ -18,11 +18,11 @@ const REPLY_MAX: Duration = Duration::from_secs(5);
 type Mailbox<Q, A> = mpsc::UnboundedSender<(Q, oneshot::Sender<A>)>;
 
 /// The mailbox of each node, for requests `Q` with replies `A`.
-pub struct Mailboxes<Q, A>(Board<BTreeMap<String, Mailbox<Q, A>>>);
+pub struct Mailboxes<Q, A>(SharedCell<BTreeMap<String, Mailbox<Q, A>>>);
 
 impl<Q, A> Default for Mailboxes<Q, A> {
     fn default() -> Mailboxes<Q, A> {
-        Mailboxes(Board::default())
+        Mailboxes(SharedCell::default())
     }
 }
 

@@ -21,18 +21,18 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 use weft_actors::archiver::mirror::{ArchivePart, ArchiveRequest};
-use weft_actors::board::Board;
-use weft_actors::node::post::Post;
+use weft_actors::node::instance_worker::InstanceWorker;
 use weft_actors::ports::Clock;
 use weft_actors::publisher::status::SinkStatus;
+use weft_actors::shared_cell::SharedCell;
 use weft_actors::site::Group;
-use weft_core::gossip::roll::Members;
+use weft_core::cluster::gossip::liveness::Members;
 
 use super::instance::Instance;
 use super::net::{Net, site_of};
 use super::ports::ServerRoute;
 use super::setup::{Scene, Setup};
-use super::topology::{InstancePlace, Topology};
+use super::topology::{ModelInstanceId, Topology};
 use archive_disk::ArchiveDisk;
 pub use feeds::captured_feeds;
 use mailbox::Mailboxes;
@@ -43,12 +43,12 @@ use sink::SinkContents;
 #[derive(Default)]
 pub struct Services {
     /// While this lists an instance of each site, one node repairs them again and again. The first has the correct rows.
-    pub repaired: Board<Vec<Instance>>,
+    pub repaired: SharedCell<Vec<Instance>>,
     /// When the last repair started that ran to its end and left no difference, in milliseconds.
-    pub clean_repair_ms: Board<Option<u64>>,
-    pub sinks: Board<BTreeMap<InstancePlace, SinkContents>>,
+    pub clean_repair_ms: SharedCell<Option<u64>>,
+    pub sinks: SharedCell<BTreeMap<ModelInstanceId, SinkContents>>,
     /// By node and group.
-    pub feed_statuses: Board<BTreeMap<(String, usize), Board<SinkStatus>>>,
+    pub feed_statuses: SharedCell<BTreeMap<(String, usize), SharedCell<SinkStatus>>>,
     repair_mail: Mailboxes<RepairQuestion, Option<RepairReply>>,
     archive_mail: Mailboxes<ArchiveRequest, ArchivePart>,
 }
@@ -65,7 +65,7 @@ pub struct ServiceHost {
     pub members: watch::Receiver<Arc<Members>>,
     /// These three are by group.
     pub instances: Vec<Instance>,
-    pub posts: Vec<Arc<Post>>,
+    pub workers: Vec<Arc<InstanceWorker>>,
     pub archives: Vec<ArchiveDisk>,
     pub services: Arc<Services>,
 }

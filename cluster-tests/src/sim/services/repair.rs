@@ -13,9 +13,9 @@ use weft_actors::repair::ports::{RepairCall, RepairedTable, RowsAndTimes};
 use weft_actors::repair::rounds::{RepairArgs, RepairRounds, RepairedCopy};
 use weft_actors::repair::rows::{RepairKey, RestatedGroup, RowDelta};
 use weft_actors::repair::serving;
-use weft_core::repair::Authority;
-use weft_core::scn::Scn;
-use weft_core::verify::RowKey;
+use weft_core::apply::repair::Authority;
+use weft_core::apply::verify::RowKey;
+use weft_core::common::scn::Scn;
 
 use super::ServiceHost;
 use crate::sim::coverage::{Situation, saw_if};
@@ -58,11 +58,11 @@ pub(super) fn start(host: &Arc<ServiceHost>) {
 
 /// Returns None if the node does not serve the instance, or cannot answer now.
 async fn answer(host: Arc<ServiceHost>, question: RepairQuestion) -> Option<RepairReply> {
-    let (post, way) = (&host.posts[0], host.way(&host.instances[0]));
-    if !post.is_served() {
+    let (worker, way) = (&host.workers[0], host.way(&host.instances[0]));
+    if !worker.is_served() {
         return None;
     }
-    let capture = &*post.captured.as_ref()?.args;
+    let capture = &*worker.captured.as_ref()?.args;
     Some(match question {
         RepairQuestion::Tip => {
             let mut session = ModelRepairSession::open(way, 0).await?;
@@ -70,7 +70,7 @@ async fn answer(host: Arc<ServiceHost>, question: RepairQuestion) -> Option<Repa
             RepairReply::Scn(capture.buffer.newest())
         }
         RepairQuestion::Watermark(from) => {
-            let status = post.directions.iter().find(|direction| direction.from == from)?.board.get();
+            let status = worker.directions.iter().find(|direction| direction.from == from)?.status_cell.get();
             RepairReply::Scn(status.phase.runs().then_some(status.watermark)?)
         }
         RepairQuestion::Look(table, keys) => {

@@ -6,18 +6,18 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_actors::ports::sink::{Publisher, SinkError};
-use weft_core::feed::outbox::QueueMessage;
+use weft_core::outputs::feed::outbox::QueueMessage;
 
 use super::ServiceHost;
 use crate::sim::coverage::{Situation, saw_if};
 use crate::sim::mutation::Mutation;
-use crate::sim::topology::InstancePlace;
+use crate::sim::topology::ModelInstanceId;
 
 /// The chance that the broker's connection breaks during a batch.
 const BREAKS: f64 = 0.05;
 
 /// Whether the instance's sink commits the progress together with the messages, as Kafka does.
-pub fn is_exactly_once(place: InstancePlace) -> bool {
+pub fn is_exactly_once(place: ModelInstanceId) -> bool {
     place.site.is_multiple_of(2)
 }
 
@@ -32,7 +32,7 @@ pub struct SinkContents {
 
 pub(super) struct ModelPublisher {
     host: Arc<ServiceHost>,
-    place: InstancePlace,
+    place: ModelInstanceId,
     producer: u64,
 }
 
@@ -41,7 +41,7 @@ fn broken() -> SinkError {
 }
 
 impl ModelPublisher {
-    pub fn new(host: Arc<ServiceHost>, place: InstancePlace) -> ModelPublisher {
+    pub fn new(host: Arc<ServiceHost>, place: ModelInstanceId) -> ModelPublisher {
         ModelPublisher { host, place, producer: 0 }
     }
 

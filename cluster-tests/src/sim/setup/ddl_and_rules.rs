@@ -2,10 +2,10 @@
 
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
-use weft_core::filter::referee::{PureRule, Rule};
+use weft_core::transport::filter::resolver::{PureRule, Rule};
 
 use super::{Scene, Setup, one_of};
-use crate::sim::topology::InstancePlace;
+use crate::sim::topology::ModelInstanceId;
 
 /// The scenes whose faults they use. No server loses commits in these.
 pub const BASE_SCENES: [Scene; 5] =
@@ -38,7 +38,7 @@ impl Setup {
         let mut sites: Vec<usize> = (0..self.shape.sites()).collect();
         sites.shuffle(rng);
         let ranked = sites.into_iter().zip(0_u32..).flat_map(|(site, rank)| {
-            (0..self.groups).map(move |group| (InstancePlace { site, group }.id(), rank))
+            (0..self.groups).map(move |group| (ModelInstanceId { site, group }.id(), rank))
         });
         let by_value = PureRule::Column("value".to_owned());
         let rules = [

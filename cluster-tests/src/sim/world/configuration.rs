@@ -47,12 +47,12 @@ impl World {
         let ModelSite { stage, topology, .. } = &self.sites[site];
         match stage {
             SiteStage::New => self.agreed.sources(site).any(|other| !self.sites[other].is_halted()),
-            SiteStage::Leaves if !self.needs_a_person() => true,
+            SiteStage::Leaves if !self.waits_for_operator() => true,
             _ => *topology != self.agreed,
         }
     }
 
-    pub(super) fn needs_a_person(&self) -> bool {
+    pub(super) fn waits_for_operator(&self) -> bool {
         self.sites.iter().any(ModelSite::is_halted) || self.is_cut_off()
     }
 
@@ -62,7 +62,7 @@ impl World {
         let instance = &self.sites[a].instances[0].instance;
         let ran_before = instance.server().starts.contains_key(&instance.place.channel(b));
         let ends = self.agreed.sources(a).any(|source| source == b);
-        if a == b || (ran_before && !ends) || self.needs_a_person() {
+        if a == b || (ran_before && !ends) || self.waits_for_operator() {
             return;
         }
         let is_on_ring = !self.agreed.may_change(a, b);

@@ -3,7 +3,7 @@
 use rand::Rng;
 use rand::seq::SliceRandom;
 use weft_actors::direction::message::Command;
-use weft_core::hold::waiting::WayOut;
+use weft_core::apply::hold::release::WayOut;
 
 use super::World;
 use super::site::SiteStage;
@@ -12,7 +12,7 @@ use crate::sim::database::ddl::AddIndex;
 use crate::sim::oracle::{Failure, ddl};
 use crate::sim::row::{TABLES, TableId};
 use crate::sim::time::now_ms;
-use crate::sim::topology::{InstancePlace, Shape};
+use crate::sim::topology::{ModelInstanceId, Shape};
 
 /// Tables are altered at about six moments of a run, whatever its length: at each look, with a chance of this in `load_ms`.
 const ALTER_CHANCE_MS: u64 = 600;
@@ -62,11 +62,11 @@ impl World {
 
     /// Does what `weft held pass` does, for holds that the status shows as passable.
     fn pass_holds(&mut self) {
-        for place in self.places().collect::<Vec<InstancePlace>>() {
-            let Some((machine, post)) = self.sites[place.site].serving(place.group) else { continue };
+        for place in self.places().collect::<Vec<ModelInstanceId>>() {
+            let Some((machine, worker)) = self.sites[place.site].serving(place.group) else { continue };
             let Some(process) = machine.awake() else { continue };
-            for direction in &post.directions {
-                for held in direction.board.get().held {
+            for direction in &worker.directions {
+                for held in direction.status_cell.get().held {
                     if let Some(number) = held.shown.number.filter(|_| held.shown.pass.is_some())
                         && self.rng.random_bool(PASS_CHANCE)
                     {
@@ -84,7 +84,7 @@ impl World {
     }
 
     /// A direction into the instance that still holds tables, according to the database.
-    pub(super) fn held_at(&self, place: InstancePlace) -> Option<String> {
+    pub(super) fn held_at(&self, place: ModelInstanceId) -> Option<String> {
         self.setup.ddl?;
         let site = &self.sites[place.site];
         let server = site.instances[place.group].instance.server();

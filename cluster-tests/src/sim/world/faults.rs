@@ -10,7 +10,7 @@ use super::site::ModelSite;
 use crate::sim::coverage::{Situation, saw};
 use crate::sim::setup::{Scene, Setup, one_of};
 use crate::sim::time::now_ms;
-use crate::sim::topology::InstancePlace;
+use crate::sim::topology::ModelInstanceId;
 
 /// From and to, by name of the host.
 type Links = Vec<(String, String)>;
@@ -20,7 +20,7 @@ type Links = Vec<(String, String)>;
 pub enum FaultEvent {
     /// By site, and number within it.
     Node(usize, usize, NodeEvent),
-    Server(InstancePlace, ServerEvent),
+    Server(ModelInstanceId, ServerEvent),
     Cut(Links),
     Mend(Links),
     /// Most milliseconds on the way, within a site and between two.
@@ -270,7 +270,7 @@ impl Faults {
         let any = rng.random_range(0..setup.nodes);
         let serving = sites[site].instances[group].serving.node().unwrap_or(any);
         let node = |event| FaultEvent::Node(site, any, event);
-        let server = |event| FaultEvent::Server(InstancePlace { site, group }, event);
+        let server = |event| FaultEvent::Server(ModelInstanceId { site, group }, event);
         // Short ones and long ones, on both sides of every timeout. A node that is alone has nobody to take over.
         let most_ms =
             one_of(rng, if setup.nodes > 1 { &[100, 700, 2_500, 9_000] } else { &[50, 200, 700, 3_000] });

@@ -2,18 +2,18 @@
 //! Then the faults stop, and the sites must become equal.
 
 mod configuration;
+mod convergence;
 mod ddl;
 mod faults;
+mod inject;
 mod journal;
+mod observe;
 mod operator;
 mod orphans;
 mod outputs;
-mod quiet;
 mod repair;
 mod rules;
 mod site;
-mod strike;
-mod watch;
 mod writer;
 
 use std::cell::Cell;
@@ -27,13 +27,13 @@ use rand::{Rng, SeedableRng};
 use weft_actors::ports::FrameRef;
 use weft_actors::testing::buffer::BufferTap;
 
-use super::chance::with_seed;
 use super::coverage::Coverage;
 use super::mutation::Mutation;
 use super::net::Net;
 use super::node::{NodeProcess, NodeSetup, log};
 use super::oracle::versions::VersionOracle;
-use super::oracle::{Broken, Failure};
+use super::oracle::{Failure, Violation};
+use super::randomness::with_seed;
 use super::services::Services;
 use super::setup::{RunOptions, Scene, Setup};
 use super::time::{self, now_ms};
@@ -68,7 +68,7 @@ enum RunEnd {
     Equal,
     /// Replication has rightly stopped and waits for an operator.
     Stopped,
-    /// See [`Broken::AtLimit`].
+    /// See [`Violation::AtLimit`].
     AtLimit,
 }
 
@@ -175,7 +175,7 @@ impl World {
         self.journal.note(format!("{:?}", self.setup));
         let mut faults = Faults::new(&self.setup, &mut self.rng);
         let (end, settled_ms) = match self.play(&mut faults) {
-            Err(Failure { broken: Broken::AtLimit, .. }) => (RunEnd::AtLimit, 0),
+            Err(Failure { broken: Violation::AtLimit, .. }) => (RunEnd::AtLimit, 0),
             played => played?,
         };
         let instances = self.sites.iter().flat_map(|site| &site.instances);
@@ -206,7 +206,7 @@ impl World {
             self.check_rule(rule)?;
         }
         let end = match self.compare()? {
-            true if self.setup.scene == Scene::Gap => self.begin_anew(faults).map(|()| RunEnd::Equal)?,
+            true if self.setup.scene == Scene::Gap => self.resync(faults).map(|()| RunEnd::Equal)?,
             true => RunEnd::Stopped,
             false if self.setup.service == Some(Scene::Repair) => self.damage_and_repair(faults)?,
             false => RunEnd::Equal,
@@ -223,12 +223,12 @@ impl World {
     fn load_until(&mut self, end_ms: u64, faults: &mut Faults) -> Result<(), Failure> {
         self.sites.iter_mut().for_each(|site| site.begin_load(&self.setup));
         while now_ms() < end_ms {
-            self.strike_at_gap_ends(faults);
+            self.inject_at_gap_ends(faults);
             if self.setup.scene == Scene::Overtaken {
-                self.strike_at_new_epochs(faults);
+                self.inject_at_new_epochs(faults);
             }
             while let Some(event) = faults.next(&self.setup, &self.sites, &mut self.rng) {
-                self.strike(&event)?;
+                self.inject_fault(&event)?;
             }
             for site in &mut self.sites {
                 site.write(&self.setup, &mut self.values, &mut self.rng);
@@ -237,7 +237,7 @@ impl World {
         }
         self.journal.note("nothing fails any more");
         self.sites.iter_mut().for_each(ModelSite::end_load);
-        faults.end().iter().try_for_each(|event| self.strike(event))
+        faults.end().iter().try_for_each(|event| self.inject_fault(event))
     }
 
     /// Lets so many milliseconds pass without load or faults.
@@ -261,7 +261,7 @@ impl World {
             }
         }
         if PANICKED.get() {
-            return Err(Failure::new(Broken::Panicked, "a task of a node"));
+            return Err(Failure::new(Violation::Panicked, "a task of a node"));
         }
         self.watch_frames()?;
         let looks = now_ms().is_multiple_of(LOOK_EVERY_MS);
@@ -314,7 +314,7 @@ impl World {
             self.setup.is_filled(site).then(|| self.sites[site - 1].instances[0].instance.clone());
         let ModelSite { machines, instances, topology, .. } = &mut self.sites[site];
         let machine = &mut machines[node];
-        self.net.darken(&machine.name, false);
+        self.net.set_powered_off(&machine.name, false);
         self.journal.note(format!("{} starts", machine.name));
         machine.process = Some(NodeProcess::start(NodeSetup {
             name: machine.name.clone(),

@@ -9,16 +9,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use rand::Rng;
 use weft_actors::binlog::gap;
 use weft_actors::node::direction::RunningDirection;
-use weft_core::scn::Scn;
+use weft_core::common::scn::Scn;
 
 use super::World;
 use super::faults::Faults;
 use crate::sim::coverage::{Situation, saw, saw_if};
 use crate::sim::database::BinlogEvent;
-use crate::sim::oracle::{Broken, Failure, gaps};
+use crate::sim::oracle::{Failure, Violation, gaps};
 use crate::sim::row::{self, WITH_UNIQUE};
 use crate::sim::time::now_ms;
-use crate::sim::topology::InstancePlace;
+use crate::sim::topology::ModelInstanceId;
 
 /// Applications write for so long while the operator is at work, and once more afterwards.
 const LOAD_MS: u64 = 4_000;
@@ -29,13 +29,13 @@ const REACH_TRIES: u32 = 10;
 /// The commands that were given and are not carried out yet, by channel.
 #[derive(Default)]
 pub(super) struct Operator {
-    bridges: BTreeMap<String, Bridge>,
+    bridges: BTreeMap<String, GapSkip>,
 }
 
 /// The first step of a copy, which moves a channel's directions past a gap.
-struct Bridge {
+struct GapSkip {
     /// Those of the channel, as (source, target).
-    directions: Vec<(InstancePlace, InstancePlace)>,
+    directions: Vec<(ModelInstanceId, ModelInstanceId)>,
     /// Of those that have not come to their source's tip yet, the last first. Empty: the captures are asked next.
     tips: Vec<Scn>,
     tries: u32,
@@ -45,7 +45,7 @@ struct Bridge {
 
 impl World {
     /// Resynchronizes the sites. Call it once they are idle and something has stopped at a gap.
-    pub(super) fn begin_anew(&mut self, faults: &mut Faults) -> Result<(), Failure> {
+    pub(super) fn resync(&mut self, faults: &mut Faults) -> Result<(), Failure> {
         self.journal.note("an operator comes");
         faults.spare_history();
         self.operator = Some(Operator::default());
@@ -61,8 +61,8 @@ impl World {
         let lengths = self.binlog_lengths();
         self.load_until(now_ms() + LOAD_MS, faults)?;
         self.settle()?;
-        if self.needs_a_person() {
-            return Err(Failure::new(Broken::StoppedForNothing, "there is a gap again"));
+        if self.waits_for_operator() {
+            return Err(Failure::new(Violation::StoppedForNothing, "there is a gap again"));
         }
         self.later_writes_are_equal(&lengths)
     }
@@ -83,7 +83,7 @@ impl World {
             if self.direction(from, to).is_some_and(|direction| direction.is_at_gap()) {
                 operator.bridges.entry(to.channel(from.site)).or_insert_with(|| {
                     let of_channel = self.directions().filter(|one| [(from, to), (to, from)].contains(one));
-                    Bridge {
+                    GapSkip {
                         directions: of_channel.collect(),
                         tips: Vec::new(),
                         tries: 0,
@@ -100,11 +100,11 @@ impl World {
     pub(super) fn left_to_operate(&self) -> Option<String> {
         let ordered = self.operator.as_ref()?.bridges.keys().next();
         let ordered = ordered.map(|channel| format!("the copy of {channel} does not get over the gap"));
-        ordered.or_else(|| self.needs_a_person().then(|| "no channel tells of its gap".to_owned()))
+        ordered.or_else(|| self.waits_for_operator().then(|| "no channel tells of its gap".to_owned()))
     }
 
     /// Sometimes kills a node that has just restarted capture after a gap.
-    pub(super) fn strike_at_gap_ends(&mut self, faults: &mut Faults) {
+    pub(super) fn inject_at_gap_ends(&mut self, faults: &mut Faults) {
         for one in self.sites.iter_mut().flat_map(|site| &mut site.instances) {
             let count = one.instance.server().gap_ends.len();
             if std::mem::replace(&mut one.gap_ends, count) < count
@@ -118,7 +118,7 @@ impl World {
     }
 
     /// True: all directions of the channel have come to where their sources were.
-    fn advance(&self, bridge: &mut Bridge) -> bool {
+    fn advance(&self, bridge: &mut GapSkip) -> bool {
         if std::mem::take(&mut bridge.has_reached).load(Ordering::Relaxed) {
             bridge.tries = 0;
             bridge.tips.pop();
@@ -143,19 +143,19 @@ impl World {
         false
     }
 
-    fn tip(&self, place: InstancePlace) -> Option<Scn> {
-        let (_, post) = self.sites[place.site].serving(place.group)?;
-        gap::tip_behind(&post.captured.as_ref()?.args)
+    fn tip(&self, place: ModelInstanceId) -> Option<Scn> {
+        let (_, worker) = self.sites[place.site].serving(place.group)?;
+        gap::tip_after_gap(&worker.captured.as_ref()?.args)
     }
 
     /// As (source, target).
-    fn directions(&self) -> impl Iterator<Item = (InstancePlace, InstancePlace)> {
+    fn directions(&self) -> impl Iterator<Item = (ModelInstanceId, ModelInstanceId)> {
         self.places().flat_map(|to| self.agreed.sources(to.site).map(move |from| (to.at(from), to)))
     }
 
-    fn direction(&self, from: InstancePlace, to: InstancePlace) -> Option<Arc<RunningDirection>> {
-        let (_, post) = self.sites[to.site].serving(to.group)?;
-        post.directions.iter().find(|direction| direction.from == from.name()).cloned()
+    fn direction(&self, from: ModelInstanceId, to: ModelInstanceId) -> Option<Arc<RunningDirection>> {
+        let (_, worker) = self.sites[to.site].serving(to.group)?;
+        worker.directions.iter().find(|direction| direction.from == from.name()).cloned()
     }
 
     fn gap_losses_are_on_record(&self) -> Result<(), Failure> {

@@ -1,15 +1,15 @@
 //! Resolves the records of orphaned rows in the simulator. The program does this after its barriers, whereas
 //! here all sites do it at once when they are idle.
 
-use weft_core::cascade::{OrphanFate, OrphanState, ReferentialAction, settle};
-use weft_core::sink::step::Isolation;
+use weft_core::apply::applier::step::Isolation;
+use weft_core::transport::cascade::{OrphanFate, OrphanState, ReferentialAction, settle};
 
 use super::World;
 use crate::sim::coverage::{Situation, saw};
-use crate::sim::database::Denied;
-use crate::sim::oracle::{Broken, Failure};
-use crate::sim::row::{Row, RowPlace, TableId};
-use crate::sim::topology::InstancePlace;
+use crate::sim::database::StatementFailure;
+use crate::sim::oracle::{Failure, Violation};
+use crate::sim::row::{ModelRowId, Row, TableId};
+use crate::sim::topology::ModelInstanceId;
 
 /// Settling one orphan may make another. And the session of a dead node may keep its locks for some rounds.
 const ROUNDS_MAX: usize = 20;
@@ -18,12 +18,12 @@ impl World {
     /// Returns when all is at rest again, and every record that is still open would raise the alert.
     pub(super) fn settle_orphans(&mut self) -> Result<(), Failure> {
         for _ in 0..ROUNDS_MAX {
-            if self.needs_a_person() || !self.settle_records() {
+            if self.waits_for_operator() || !self.settle_records() {
                 return Ok(());
             }
             self.settle()?;
         }
-        Err(Failure::new(Broken::NoEnd, "orphans are settled again and again"))
+        Err(Failure::new(Violation::NoEnd, "orphans are settled again and again"))
     }
 
     /// True: a site has written, or has tried to.
@@ -51,16 +51,16 @@ impl World {
         written.fold(false, |any, has_written| any | has_written)
     }
 
-    fn others(&self, place: InstancePlace) -> impl Iterator<Item = InstancePlace> {
+    fn others(&self, place: ModelInstanceId) -> impl Iterator<Item = ModelInstanceId> {
         self.places().filter(move |other| other.group == place.group && *other != place)
     }
 
-    fn row_at(&self, place: InstancePlace, (table, id): RowPlace) -> Option<Row> {
+    fn row_at(&self, place: ModelInstanceId, (table, id): ModelRowId) -> Option<Row> {
         let server = self.sites[place.site].instances[place.group].instance.server();
         server.database.tables[usize::from(table)].get(&id).copied()
     }
 
-    fn state_of(&self, place: InstancePlace, table: TableId, row: Option<Row>) -> OrphanState {
+    fn state_of(&self, place: ModelInstanceId, table: TableId, row: Option<Row>) -> OrphanState {
         let key = self.setup.foreign_keys.iter().find(|key| key.child == table);
         let Some((key, row)) = key.zip(row) else { return OrphanState::Gone };
         let has_parent = |place| self.row_at(place, (key.parent, row.unique)).is_some();
@@ -72,7 +72,7 @@ impl World {
     }
 
     /// Writes as an application does. False: a descendant restricts the delete.
-    fn carry_out(&mut self, place: InstancePlace, (table, row): (TableId, Row), fate: OrphanFate) -> bool {
+    fn carry_out(&mut self, place: ModelInstanceId, (table, row): (TableId, Row), fate: OrphanFate) -> bool {
         // An earlier write of this round has cascaded to it.
         if self.row_at(place, (table, row.id)) != Some(row) {
             return true;
@@ -97,6 +97,6 @@ impl World {
             database.orphan_records().remove(&(table, row.id));
             saw(Situation::OrphanSettled);
         }
-        written != Err(Denied::Missing)
+        written != Err(StatementFailure::Missing)
     }
 }

@@ -4,11 +4,11 @@ use weft_actors::status::ChannelState;
 
 use super::World;
 use crate::sim::coverage::{Situation, saw, saw_if};
-use crate::sim::oracle::{Broken, Failure, archive, feeds};
+use crate::sim::oracle::{Failure, Violation, archive, feeds};
 use crate::sim::ports::archive::transaction_events;
 use crate::sim::services::sink::is_exactly_once;
 use crate::sim::time::now_ms;
-use crate::sim::topology::InstancePlace;
+use crate::sim::topology::ModelInstanceId;
 
 /// Several times as long as the longest pause between two attempts.
 const CATCH_UP_MS: u64 = 30_000;
@@ -32,7 +32,7 @@ impl World {
                 Some(_) if self.has_feed_lost_history(place) => {}
                 Some(what) => {
                     return Err(Failure::new(
-                        Broken::FeedDiffers,
+                        Violation::FeedDiffers,
                         format!("the feed of {} lacks {what}", instance.name),
                     ));
                 }
@@ -42,7 +42,7 @@ impl World {
     }
 
     /// Whether the feed reports a stop, and its history may have gone with a former primary.
-    fn has_feed_lost_history(&self, place: InstancePlace) -> bool {
+    fn has_feed_lost_history(&self, place: ModelInstanceId) -> bool {
         let (site, statuses) = (&self.sites[place.site], self.services.feed_statuses.get());
         let status = site
             .serving(place.group)
@@ -70,7 +70,7 @@ impl World {
                 }))
             })?;
             if let Some(what) = difference {
-                return Err(Failure::new(Broken::ArchiveDiffers, what));
+                return Err(Failure::new(Violation::ArchiveDiffers, what));
             }
             saw_if(self.setup.nodes > 1, Situation::ArchiveMirrored);
         }
@@ -78,7 +78,7 @@ impl World {
     }
 
     /// The instances whose capture does not wait for an operator.
-    fn captured_places(&self) -> Vec<InstancePlace> {
+    fn captured_places(&self) -> Vec<ModelInstanceId> {
         self.places()
             .filter(|place| self.setup.is_source(place.site) && !self.sites[place.site].is_halted())
             .collect()

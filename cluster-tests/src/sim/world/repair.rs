@@ -5,12 +5,12 @@
 
 use rand::Rng;
 use rand::seq::SliceRandom;
-use weft_core::sink::step::Isolation;
+use weft_core::apply::applier::step::Isolation;
 
 use super::faults::Faults;
 use super::{LOOK_EVERY_MS, RunEnd, World};
-use crate::sim::database::{Database, Denied, SessionId};
-use crate::sim::oracle::{Broken, Failure};
+use crate::sim::database::{Database, SessionId, StatementFailure};
+use crate::sim::oracle::{Failure, Violation};
 use crate::sim::row::{Row, TABLES, TableId, WITH_UNIQUE};
 use crate::sim::time::now_ms;
 
@@ -112,10 +112,10 @@ impl World {
     fn await_clean_repair(&mut self) -> Result<bool, Failure> {
         let (until_ms, mut rested_ms) = (now_ms() + REPAIR_MAX_MS, None);
         while rested_ms.is_none() || self.services.clean_repair_ms.get() < rested_ms {
-            if self.needs_a_person() {
+            if self.waits_for_operator() {
                 return Ok(false);
             } else if now_ms() > until_ms {
-                return Err(Failure::new(Broken::NoEnd, "every repair fails, or leaves a difference"));
+                return Err(Failure::new(Violation::NoEnd, "every repair fails, or leaves a difference"));
             } else if rested_ms.is_none() && self.places().all(|place| self.unsettled_at(place).is_none()) {
                 rested_ms = Some(now_ms());
             }
@@ -134,7 +134,7 @@ impl World {
                 let rows = &database.tables[usize::from(WITH_UNIQUE)];
                 if let Some(row) = quiet_rows.iter().find(|row| rows.get(&row.id) != Some(*row)) {
                     let what = format!("site {site} has {:?} instead of {row:?}", rows.get(&row.id));
-                    return Err(Failure::new(Broken::WronglyRepaired, what));
+                    return Err(Failure::new(Violation::WronglyRepaired, what));
                 }
             }
             versions.settled(&databases)?;
@@ -144,12 +144,16 @@ impl World {
 }
 
 /// An edit that would duplicate a unique value is left out.
-fn apply(database: &mut Database, session: SessionId, (table, id, row): RowEdit) -> Result<(), Denied> {
+fn apply(
+    database: &mut Database,
+    session: SessionId,
+    (table, id, row): RowEdit,
+) -> Result<(), StatementFailure> {
     let applied = match (database.lock_by_id(session, table, id)?, row) {
         (None, None) => Ok(()),
         (None, Some(row)) => database.insert(session, table, row),
         (Some(_), Some(row)) => database.update(session, table, id, row),
         (Some(_), None) => database.delete(session, table, id),
     };
-    if applied == Err(Denied::Duplicate) { Ok(()) } else { applied }
+    if applied == Err(StatementFailure::Duplicate) { Ok(()) } else { applied }
 }

@@ -3,8 +3,8 @@
 
 use rand::Rng;
 use rand::seq::SliceRandom;
-use weft_core::filter::referee::Rule;
-use weft_core::sink::step::Isolation;
+use weft_core::apply::applier::step::Isolation;
+use weft_core::transport::filter::resolver::Rule;
 
 use super::World;
 use super::site::SiteStage;
@@ -13,7 +13,7 @@ use crate::sim::oracle::Failure;
 use crate::sim::oracle::rules::{CONTESTED_TABLE, right_rows_won};
 use crate::sim::row::Row;
 use crate::sim::time::now_ms;
-use crate::sim::topology::InstancePlace;
+use crate::sim::topology::ModelInstanceId;
 
 /// The number of contested rows. They are spread evenly over the run.
 const CONTESTS: u64 = 24;
@@ -62,7 +62,7 @@ impl World {
     }
 
     /// The conflicts that the instance has yet to decide.
-    pub(super) fn undecided_at(&self, place: InstancePlace) -> Option<String> {
+    pub(super) fn undecided_at(&self, place: ModelInstanceId) -> Option<String> {
         self.setup.rule_at(place.site)?;
         let server = self.sites[place.site].instances[place.group].instance.server();
         let open = server.database.open_conflicts();

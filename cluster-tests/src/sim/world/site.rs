@@ -3,9 +3,9 @@
 
 use rand::Rng;
 use rand::rngs::StdRng;
-use weft_actors::node::post::Post;
+use weft_actors::node::instance_worker::InstanceWorker;
 use weft_actors::testing::buffer::BufferTap;
-use weft_core::time::Micros;
+use weft_core::common::time::Micros;
 
 use super::writer::SimWriter;
 use crate::sim::instance::Instance;
@@ -18,7 +18,7 @@ use crate::sim::oracle::stops::{StopOracle, halted};
 use crate::sim::ports::copy::first_rows;
 use crate::sim::setup::{Scene, Setup, one_of};
 use crate::sim::time::{MachineClock, now_ms};
-use crate::sim::topology::{InstancePlace, SITES, Shape, Topology};
+use crate::sim::topology::{ModelInstanceId, SITES, Shape, Topology};
 
 pub struct ModelSite {
     pub stage: SiteStage,
@@ -107,7 +107,7 @@ impl ModelSite {
         let machines = machines.collect();
         let instances = (0..setup.groups).map(|group| {
             let clock = MachineClock::new(rng.random_range(0..=setup.skew_ms));
-            let instance = Instance::new(InstancePlace { site, group }, clock, one_of(rng, &[0, 40]));
+            let instance = Instance::new(ModelInstanceId { site, group }, clock, one_of(rng, &[0, 40]));
             if setup.scene == Scene::Copy && !setup.is_filled(site) {
                 instance.server().database.load(&[first_rows(setup)]);
             }
@@ -175,14 +175,14 @@ impl ModelSite {
     }
 
     /// Who serves the instance now.
-    pub fn serving(&self, group: usize) -> Option<(&NodeMachine, &Post)> {
+    pub fn serving(&self, group: usize) -> Option<(&NodeMachine, &InstanceWorker)> {
         let machine = &self.machines[self.instances[group].serving.node()?];
-        Some((machine, machine.awake()?.posts().get(group)?))
+        Some((machine, machine.awake()?.workers().get(group)?))
     }
 
     /// For a copy that asks the site for chunks.
     pub fn show_capturer(&self) {
-        let capturer = self.serving(0).and_then(|(_, post)| Some(post.captured.as_ref()?.args.clone()));
+        let capturer = self.serving(0).and_then(|(_, worker)| Some(worker.captured.as_ref()?.args.clone()));
         self.instances[0].instance.server().capturer = capturer;
     }
 
@@ -190,6 +190,6 @@ impl ModelSite {
     pub fn is_halted(&self) -> bool {
         (0..self.instances.len())
             .filter_map(|group| self.serving(group))
-            .any(|(_, post)| halted(post).is_some())
+            .any(|(_, worker)| halted(worker).is_some())
     }
 }

@@ -2,12 +2,12 @@
 
 use rand::Rng;
 use rand::rngs::StdRng;
-use weft_core::sink::step::Isolation;
-use weft_core::time::Micros;
+use weft_core::apply::applier::step::Isolation;
+use weft_core::common::time::Micros;
 
-use crate::sim::database::{Database, Denied, SessionId};
+use crate::sim::database::{Database, SessionId, StatementFailure};
 use crate::sim::instance::Instance;
-use crate::sim::row::{AGAIN, LINKED, Row, TableId, WITH_UNIQUE};
+use crate::sim::row::{LINKED, REPEATABLE_VALUES_FROM, Row, TableId, WITH_UNIQUE};
 use crate::sim::schema::ModelKey;
 use crate::sim::setup::Setup;
 use crate::sim::time::now_ms;
@@ -77,9 +77,9 @@ impl SimWriter {
             return self.end(database);
         };
         match database.atomically(session, |database| run(database, session, keys, statement)) {
-            Err(Denied::Waits(_)) if self.waited < WAITS_MAX => self.waited += 1,
-            Err(Denied::Waits(_) | Denied::Gone) => self.end(database),
-            Ok(()) | Err(Denied::Duplicate | Denied::Missing) => {
+            Err(StatementFailure::Waits(_)) if self.waited < WAITS_MAX => self.waited += 1,
+            Err(StatementFailure::Waits(_) | StatementFailure::Gone) => self.end(database),
+            Ok(()) | Err(StatementFailure::Duplicate | StatementFailure::Missing) => {
                 self.plan.remove(0);
                 self.waited = 0;
             }
@@ -145,7 +145,7 @@ impl SimWriter {
             return self.plan.push(SimStatement::Update(
                 table,
                 one,
-                AGAIN + rng.random_range(0..2),
+                REPEATABLE_VALUES_FROM + rng.random_range(0..2),
                 None,
                 None,
             ));
@@ -189,7 +189,7 @@ fn run(
     session: SessionId,
     keys: &[ModelKey],
     statement: SimStatement,
-) -> Result<(), Denied> {
+) -> Result<(), StatementFailure> {
     let (table, change) = match statement {
         SimStatement::Insert(table, row) => (table, (None, Some(row))),
         SimStatement::Update(table, id, value, unique, to) => {

@@ -7,7 +7,7 @@ use cluster_tests::nodes::{PATIENCE, run_program};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, ServerOptions, has_mysql};
 use cluster_tests::wait::wait_until;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::tables::copy_again;
 use crate::copy::weft;

@@ -2,7 +2,7 @@
 //! expected stops and what the operator then runs.
 
 use cluster_tests::servers::Flavour;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 /// What somebody types who reads a reason.
 #[derive(Debug, Clone, Copy)]

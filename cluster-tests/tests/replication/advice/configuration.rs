@@ -1,7 +1,7 @@
 //! Tests the advice for mistakes in a node's first configuration file, which no dry run has checked.
 
 use cluster_tests::nodes::Deployment;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::copy::{edit, ended, weft};
 use crate::pair::{BJ, ONE_WAY, Pair, SH, wait_rows};

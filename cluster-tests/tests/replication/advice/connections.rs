@@ -10,9 +10,9 @@ use cluster_tests::wait::wait_until;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use weft_actors::status::ChannelState;
-use weft_core::link::codec::preamble;
-use weft_core::link::message::PROTOCOL;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
+use weft_core::transport::link::codec::preamble;
+use weft_core::transport::link::message::PROTOCOL;
 
 use super::servers::ACCOUNT;
 use crate::copy::edit;

@@ -6,8 +6,8 @@ use std::os::unix::fs::FileExt;
 use cluster_tests::nodes::{Deployment, PATIENCE, first_release, program};
 use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
-use weft_core::scn::Scn;
-use weft_core::stop::StopCode;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::StopCode;
 
 use super::tables::copy_again;
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};

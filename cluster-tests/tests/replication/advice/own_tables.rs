@@ -8,7 +8,7 @@ use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, kill_sessions};
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::copy::{ended, waits_for, weft};
 use crate::ddl::support::wait_held;

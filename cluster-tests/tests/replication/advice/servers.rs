@@ -7,7 +7,7 @@ use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::copy::{edit, ended};
 use crate::pair::{BJ, ONE_WAY, Pair, SH, wait_metric, wait_rows};

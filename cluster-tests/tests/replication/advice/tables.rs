@@ -3,7 +3,7 @@
 use cluster_tests::nodes::PATIENCE;
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::copy::{edit, ended, weft};
 use crate::ddl::support::{

@@ -9,7 +9,7 @@ use cluster_tests::nodes::AnyGap;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, ServerOptions, has_mysql};
 use mysql_async::prelude::Queryable;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::tables::in_a_gap;
 use crate::copy::{edit, ended, weft};

@@ -4,7 +4,7 @@
 use cluster_tests::nodes::{AnyGap, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::copy::{Churn, approve, ended, make_users, waits_for, weft};
 use crate::ddl::support::{TABLES, TWO_WAYS, assert_goes_on, take, wait_alike, wait_held, wait_hold};

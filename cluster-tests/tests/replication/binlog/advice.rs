@@ -8,7 +8,7 @@ use cluster_tests::nodes::{ExpectedCode, PATIENCE, program};
 use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
 use mysql_async::Conn;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::site::{BINLOG, Site, login, options, primary};
 

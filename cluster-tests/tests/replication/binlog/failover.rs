@@ -2,12 +2,12 @@
 //! file and position.
 
 use cluster_tests::nodes::{AnyGap, ExpectedCode, PATIENCE};
+use cluster_tests::profile::is_quick_profile;
 use cluster_tests::servers::{Flavour, Server};
-use cluster_tests::thrift::is_thrifty;
 use cluster_tests::wait::wait_until;
 use cluster_tests::{on_both_flavours, on_mariadb11};
 use mysql_async::prelude::Queryable;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::site::{BINLOG, Site, attach, options, primary, replica_status, wait_replicated, with_standby};
 use super::wire::{ENDS, RawClient, by_position};
@@ -45,7 +45,7 @@ async fn replicas_by_position_and_by_gtid_end_equal_while_nodes_and_primaries_di
     };
 
     let mut writing = load(&first, "app", ROWS);
-    for round in 0..if is_thrifty() { 1 } else { 9 } {
+    for round in 0..if is_quick_profile() { 1 } else { 9 } {
         all_follow(&first).await;
         let victim = if round % 3 == 1 { round / 3 } else { site.serving(0, None).await };
         site.nodes.kill9(victim);

@@ -1,8 +1,8 @@
 //! Tests that archived binlog files equal the server's byte for byte, and that the oldest are deleted.
 
 use cluster_tests::nodes::{PATIENCE, run_program};
+use cluster_tests::profile::is_quick_profile;
 use cluster_tests::servers::{Flavour, Server};
-use cluster_tests::thrift::is_thrifty;
 use cluster_tests::wait::wait_until;
 use cluster_tests::{on_both_flavours, on_mariadb11};
 use mysql_async::prelude::Queryable;
@@ -145,7 +145,7 @@ async fn the_oldest_files_are_given_up_and_who_asks_for_one_is_told_as_by_a_serv
 
 /// The node is killed when it has passed 4 GiB of the file, where no dump can be asked for.
 async fn a_transaction_of_5_gib_is_archived_and_sent(flavour: Flavour) {
-    assert!(!is_thrifty(), "this is for make test-all: it needs 20 GiB of disk");
+    assert!(!is_quick_profile(), "this is for make test-all: it needs 20 GiB of disk");
     let server = primary(options(flavour, 11).arg("--max-allowed-packet=64M")).await;
     let mut site = Site::quiet(&server).await;
     let (first, mut conn) = (server.binlog_position().await, server.conn().await);

@@ -189,7 +189,7 @@ pub async fn wait_replicated(primary: &Server, replica: &Server) {
         ["SELECT @@GLOBAL.gtid_executed"; 2]
     };
     let position = async |server: &Server, sql: &str| {
-        server.text(sql).await.concat().parse::<weft_core::gtid::GtidPosition>().expect("GTIDs")
+        server.text(sql).await.concat().parse::<weft_core::common::gtid::GtidPosition>().expect("GTIDs")
     };
     let wanted = position(primary, logged).await;
     wait_until(PATIENCE, "the replica has everything", async || {

@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use cluster_tests::nodes::PATIENCE;
-use weft_core::gtid::GtidSet;
+use weft_core::common::gtid::GtidSet;
 
 /// The code of an error packet; 0: the connection was closed.
 pub type ErrorCode = u16;

@@ -4,7 +4,7 @@
 use cluster_tests::nodes::PATIENCE;
 use cluster_tests::servers::Flavour;
 use cluster_tests::wait::{wait_until, watch_for};
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::ddl::support::{self, assert_goes_on, take, wait_hold};
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, insert_many, wait_rows};

@@ -5,7 +5,7 @@ use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, has_mysql};
 use cluster_tests::wait::wait_until;
 use serde_json::{Value, json};
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::SILENT;
 use crate::copy::{edit, ended, weft};

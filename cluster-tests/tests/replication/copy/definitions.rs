@@ -2,12 +2,12 @@
 //! defaults.
 
 use cluster_tests::on_both_flavours;
+use cluster_tests::profile::is_quick_profile;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
-use cluster_tests::thrift::is_thrifty;
 use mysql_async::prelude::Queryable;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use weft_core::tables::quote;
+use weft_core::common::tables::quote;
 use weft_mysql::connect::{SessionRole, connect};
 
 use super::{COPY, ended, paste, wait_copies, weft};
@@ -56,8 +56,10 @@ fn string(text: &str) -> String {
 fn hostile_texts() -> Vec<String> {
     let mut rng = StdRng::seed_from_u64(1);
     let mut random = |_| (0..3).map(|_| PIECES[rng.random_range(0..PIECES.len())]).collect::<String>();
-    let texts =
-        PIECES.chunks(4).map(<[&str]>::concat).chain((0..if is_thrifty() { 2 } else { 80 }).map(&mut random));
+    let texts = PIECES
+        .chunks(4)
+        .map(<[&str]>::concat)
+        .chain((0..if is_quick_profile() { 2 } else { 80 }).map(&mut random));
     let numbered = texts.enumerate().map(|(number, text)| format!("{text}{number}"));
     [INJECTION.to_owned()].into_iter().chain(numbered).collect()
 }

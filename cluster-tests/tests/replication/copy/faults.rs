@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use cluster_tests::nodes::{Deployment, PATIENCE, has_small_disks, wait_equal};
+use cluster_tests::profile::is_quick_profile;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
-use cluster_tests::thrift::is_thrifty;
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::{COPY, Churn, USERS, beyond, edit, ended, make_users, one_side, wait_copies, waits_for, weft};
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
@@ -34,7 +34,7 @@ async fn durable_servers(rows: u64) -> (Server, Server) {
 
 #[tokio::test]
 async fn a_copy_goes_on_where_it_was_whoever_is_killed() {
-    let rounds = if is_thrifty() { 1 } else { 10 };
+    let rounds = if is_quick_profile() { 1 } else { 10 };
     let (mut sh, mut bj) = durable_servers(20_000 * rounds).await;
     let mut deployment = Deployment::new(&["sh", "bj"], &[&sh, &bj], "", &(slow(BOTH_WAYS) + COPY));
     deployment.accept(&["auto-increment"]);

@@ -2,8 +2,8 @@
 
 use cluster_tests::nodes::wait_equal;
 use cluster_tests::on_both_flavours;
+use cluster_tests::profile::is_quick_profile;
 use cluster_tests::servers::Flavour;
-use cluster_tests::thrift::is_thrifty;
 use cluster_tests::workload::{TABLES_SQL, WorkloadWriter};
 
 use super::{COPY, Churn, USERS, beyond, compared_under_load, edit, ended, make_users, one_side, weft};
@@ -24,7 +24,7 @@ const DIFFERENT: &str = "USE shop; UPDATE users SET v = 'bj' WHERE id % 50 = 0; 
 const KINDS: &str = "SELECT v, COUNT(*), SUM(u = id) FROM shop.users GROUP BY v ORDER BY v";
 
 async fn filled_sites_are_made_equal_and_no_right_row_is_lost(flavour: Flavour) {
-    let rows = if is_thrifty() || !flavour.is_mariadb() { 5_000 } else { 1_000_000 };
+    let rows = if is_quick_profile() || !flavour.is_mariadb() { 5_000 } else { 1_000_000 };
     let mut pair = Pair::bare([flavour; 2], &format!("{BOTH_WAYS}{COPY}")).await;
     for server in [&pair.sh, &pair.bj] {
         server.execute(TABLES_SQL).await;

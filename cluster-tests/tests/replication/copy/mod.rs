@@ -28,8 +28,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cluster_tests::nodes::{Deployment, PATIENCE, program, run_program, tail};
+use cluster_tests::profile::is_quick_profile;
 use cluster_tests::servers::{Flavour, Server};
-use cluster_tests::thrift::is_thrifty;
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use rand::rngs::StdRng;
@@ -81,7 +81,7 @@ pub fn edit(deployment: &Deployment, from: &str, to: &str) {
 
 /// Waits until `/v1/copies`, at any node that answers, is so.
 async fn wait_copies(deployment: &Deployment, what: &str, is: impl Fn(&[Value]) -> bool) -> Vec<Value> {
-    wait_until(PATIENCE * if is_thrifty() { 3 } else { 40 }, what, async || {
+    wait_until(PATIENCE * if is_quick_profile() { 3 } else { 40 }, what, async || {
         for node in 0..deployment.sites.len() {
             let url = format!("{}/v1/copies", deployment.admin_url(node));
             let Ok(answer) = deployment.client.get(url).send().await else { continue };
@@ -101,7 +101,7 @@ async fn wait_copies(deployment: &Deployment, what: &str, is: impl Fn(&[Value]) 
 async fn compared_under_load(deployment: &Deployment) {
     tokio::select! {
         _ = ended(deployment) => {}
-        () = tokio::time::sleep(std::time::Duration::from_secs(10)), if is_thrifty() => {}
+        () = tokio::time::sleep(std::time::Duration::from_secs(10)), if is_quick_profile() => {}
     }
 }
 
@@ -151,7 +151,7 @@ impl Churn {
         let writing = tokio::spawn(async move {
             let (mut conn, mut written) = (None, 0);
             while !told.load(Ordering::Relaxed) || written < 10 {
-                tokio::time::sleep(Duration::from_millis(if is_thrifty() { 30 } else { 15 })).await;
+                tokio::time::sleep(Duration::from_millis(if is_quick_profile() { 30 } else { 15 })).await;
                 let Some(open) = &mut conn else {
                     conn = mysql_async::Conn::new(opts.clone()).await.ok();
                     continue;

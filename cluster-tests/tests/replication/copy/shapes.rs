@@ -2,9 +2,9 @@
 //! column type.
 
 use cluster_tests::on_both_flavours;
+use cluster_tests::profile::is_quick_profile;
 use cluster_tests::servers::Flavour;
-use cluster_tests::thrift::is_thrifty;
-use weft_core::key::collation::supported;
+use weft_core::capture::key::collation::supported;
 
 use super::{COPY, ended, one_side, waits_for, weft};
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair};
@@ -40,7 +40,7 @@ async fn each_row_is_read_once_in_the_order_of_any_key(flavour: Flavour) {
         if lacks_ids { applicable } else { "SELECT ID, COLLATION_NAME FROM information_schema.COLLATIONS" };
     let collations =
         pair.sh.query::<(u16, String)>(listed).await.into_iter().filter(|(id, _)| supported(*id));
-    let collations = collations.step_by(if is_thrifty() { 12 } else { 1 });
+    let collations = collations.step_by(if is_quick_profile() { 12 } else { 1 });
     let texts = collations
         .flat_map(|(_, name)| ["VARCHAR", "CHAR"].map(|of| (format!("{of}(9) COLLATE `{name}`"), TEXTS)));
     let keys: Vec<(String, &str)> =
@@ -72,7 +72,7 @@ async fn rows_of_16_mib_follow_small_ones_once_the_targets_packets_have_room() {
     let mut pair = one_side(Flavour::MariaDb, BOTH_WAYS, 6_000).await;
     pair.sh.execute("SET GLOBAL max_allowed_packet = 64 << 20").await;
     pair.bj.execute("SET GLOBAL max_allowed_packet = 4 << 20").await;
-    let large = format!("id BETWEEN 5001 AND {}", if is_thrifty() { 5_002 } else { 5_040 });
+    let large = format!("id BETWEEN 5001 AND {}", if is_quick_profile() { 5_002 } else { 5_040 });
     pair.sh.execute(&format!("USE shop; ALTER TABLE users ADD b LONGBLOB; UPDATE users SET b = REPEAT('x', 16 << 20) WHERE {large}")).await;
     pair.deployment.accept(&["max-allowed-packet"]);
     pair.deployment.start_all().await;
@@ -86,7 +86,7 @@ async fn rows_of_16_mib_follow_small_ones_once_the_targets_packets_have_room() {
 
 #[tokio::test]
 async fn many_tables_with_odd_names_are_made_and_copied() {
-    let count = if is_thrifty() { 110 } else { 2_000 };
+    let count = if is_quick_profile() { 110 } else { 2_000 };
     let mut pair = one_side(Flavour::MariaDb, BOTH_WAYS, 1).await;
     let table = |number| {
         format!("CREATE TABLE shop.`it's ``{number}.表?` (`a b` INT PRIMARY KEY) SELECT {number} `a b`")

@@ -3,7 +3,7 @@
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, has_mysql};
 use mysql_async::prelude::Queryable;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::support::{
     TABLES, TWO_WAYS, assert_goes_on, both, holding, logged, take, wait_alike, wait_held, wait_hold,

@@ -6,8 +6,8 @@ use std::time::Duration;
 use cluster_tests::nodes::Deployment;
 use cluster_tests::nodes::PATIENCE;
 use cluster_tests::on_both_flavours;
+use cluster_tests::profile::is_quick_profile;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
-use cluster_tests::thrift::is_thrifty;
 use cluster_tests::wait::wait_until;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -38,7 +38,7 @@ async fn statements_and_kills(flavour: Flavour, channel: &str) {
     let deployment = Deployment::new(&["sh", "bj"], &[&sh, &bj], "", channel);
     let mut pair = Pair { sh, bj, deployment };
     pair.deployment.start_all().await;
-    let (seed, rounds) = (rand::random(), if is_thrifty() { 3 } else { 25 });
+    let (seed, rounds) = (rand::random(), if is_quick_profile() { 3 } else { 25 });
     println!("the moments of the kills are those of seed {seed}");
     let (mut moments, application) =
         (StdRng::seed_from_u64(seed), Application::start(&pair.sh, &["t", "free"]));

@@ -48,7 +48,7 @@ async fn a_delayed_copy_is_filled_at_once_and_ends_just_before_a_mistake() {
     let scn = wait_until(PATIENCE, "the SCN of the mistake", async || {
         let (_, schema) = try_weft(&pair.deployment, "instance schema sh.main --table shop.t").await;
         let line = schema.lines().find(|line| line.contains("DROP TABLE")).unwrap_or_default();
-        let scn = line.split([' ', ':']).find(|word| word.parse::<weft_core::scn::Scn>().is_ok());
+        let scn = line.split([' ', ':']).find(|word| word.parse::<weft_core::common::scn::Scn>().is_ok());
         scn.map(str::to_owned).ok_or(schema.clone())
     })
     .await;

@@ -3,7 +3,7 @@
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::support::{ONE_WAY, TWO_WAYS, pass, wait_alike};
 use crate::pair::{Pair, wait_rows};

@@ -4,7 +4,7 @@ use cluster_tests::nodes::{Deployment, PATIENCE};
 use cluster_tests::servers::{Server, ServerOptions};
 use cluster_tests::wait::wait_until;
 use weft_actors::status::{HeldStatus, StatusReport};
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::support::{
     ONE_WAY, TABLES, TWO_WAYS, assert_goes_on, held, pass, take, wait_alike, wait_hold, weft, wide_table,

@@ -4,7 +4,7 @@
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use mysql_async::prelude::Queryable;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::support::{
     Application, ONE_WAY, TABLES, TWO_WAYS, assert_goes_on, both, holding, logged, pass, take, wait_alike,

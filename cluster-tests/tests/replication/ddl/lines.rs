@@ -7,7 +7,7 @@ use cluster_tests::nodes::{PATIENCE, wait_equal};
 use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::support::{
     Application, ONE_WAY, TABLES, TWO_WAYS, assert_goes_on, holding, pass, take, wait_alike, wait_held,

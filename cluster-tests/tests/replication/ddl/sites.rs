@@ -2,7 +2,7 @@
 
 use cluster_tests::nodes::Deployment;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::support::{
     Application, TABLES, logged, take, wait_alike, wait_held, wait_hold, wait_settled, weft,

@@ -2,7 +2,7 @@
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::support::{
     ONE_WAY, TABLES, TWO_WAYS, pass, take, wait_alike, wait_held, wait_hold, wait_settled, weft, wide_table,

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cluster_tests::nodes::{Deployment, ExpectedCode, PATIENCE, run_program};
+use cluster_tests::profile::is_quick_profile;
 use cluster_tests::servers::Server;
-use cluster_tests::thrift::is_thrifty;
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use tokio::task::JoinHandle;
@@ -52,7 +52,7 @@ impl Application {
                 let earlier = id - 3 * tables.len() as u32;
                 let _ =
                     conn.query_drop(format!("UPDATE shop.{table} SET v = v + 1 WHERE id = {earlier}")).await;
-                tokio::time::sleep(Duration::from_millis(if is_thrifty() { 30 } else { 15 })).await;
+                tokio::time::sleep(Duration::from_millis(if is_quick_profile() { 30 } else { 15 })).await;
             }
             written
         });

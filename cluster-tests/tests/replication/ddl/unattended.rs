@@ -2,7 +2,7 @@
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::support::{
     TABLES, TWO_WAYS, assert_goes_on, both, logged, next_second, pass, take, wait_alike, wait_hold,

@@ -9,8 +9,8 @@ use std::time::Duration;
 use cluster_tests::nodes::{Deployment, PATIENCE};
 use cluster_tests::on_both_flavours;
 use cluster_tests::process::Process;
+use cluster_tests::profile::is_quick_profile;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
-use cluster_tests::thrift::is_thrifty;
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
@@ -165,7 +165,7 @@ async fn every_client_has_each_change_once_while_nodes_and_primaries_die(flavour
     let before = writes();
 
     writing = load(&first, "app", ROWS);
-    for _ in 0..if is_thrifty() { 1 } else { 10 } {
+    for _ in 0..if is_quick_profile() { 1 } else { 10 } {
         written().await;
         kill_serving(&mut nodes, "orders").await;
     }

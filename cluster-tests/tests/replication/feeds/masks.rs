@@ -6,7 +6,7 @@ use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
 use serde_json::json;
 use weft_actors::status::{ChannelState, ChannelStatus};
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::site::{FEED, Site, ask_until_served, position, told};
 use crate::pair::{BJ, ONE_WAY, Pair, wait_rows};

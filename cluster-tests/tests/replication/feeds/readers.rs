@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use cluster_tests::nodes::{Deployment, PATIENCE};
 use cluster_tests::process::Process;
+use cluster_tests::profile::is_quick_profile;
 use cluster_tests::servers::Flavour;
-use cluster_tests::thrift::is_thrifty;
 use cluster_tests::wait::wait_until;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpSocket;
@@ -81,7 +81,11 @@ async fn a_reader_has_its_own_feed_and_nothing_else_until_its_token_is_taken_awa
     let taken = Instant::now();
     until(&mut ending, "\"code\":401").await;
     // Half a second by itself; the rest is for a busy machine.
-    assert!(taken.elapsed() < Duration::from_secs(if is_thrifty() { 3 } else { 1 }), "{:?}", taken.elapsed());
+    assert!(
+        taken.elapsed() < Duration::from_secs(if is_quick_profile() { 3 } else { 1 }),
+        "{:?}",
+        taken.elapsed()
+    );
     site.server.execute("INSERT INTO shop.t VALUES (2, 'behind')").await;
     until(&mut staying, "behind").await;
     assert_eq!(ending.chunk().await.expect("unbroken"), None);
@@ -102,7 +106,7 @@ async fn a_reader_that_stops_holds_little_and_falls_behind_alone() {
     let own_kib = || resident_kib(nodes, SH);
     let (before, url) = (own_kib(), format!("{}/v1/feeds/orders/changes?after=oldest", nodes.admin_url(SH)));
     let mut stopped = nodes.client.get(url).send().await.expect("answered");
-    let seconds = if is_thrifty() { 12 } else { 60 };
+    let seconds = if is_quick_profile() { 12 } else { 60 };
     for second in 0..seconds {
         pair.sh.execute(&format!("UPDATE shop.t SET v = 'at {second}' WHERE id = 1")).await;
         wait_rows(&pair.bj, "SELECT v FROM shop.t WHERE id = 1", &[&format!("at {second}")]).await;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cluster_tests::nodes::{Deployment, PATIENCE};
+use cluster_tests::profile::is_quick_profile;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
-use cluster_tests::thrift::is_thrifty;
 use cluster_tests::wait::wait_until;
 use serde_json::{Value, json};
 use weft_actors::status::ChannelState;
@@ -95,7 +95,7 @@ async fn every_sink_has_each_change_in_the_order_of_its_key_while_the_sending_no
     });
     let (server, mut nodes) = three_nodes(&config.concat()).await;
     let writing = load(&server, "root", ROWS);
-    for _ in 0..if is_thrifty() { 2 } else { 20 } {
+    for _ in 0..if is_quick_profile() { 2 } else { 20 } {
         serving(&nodes, "exact").await;
         tokio::time::sleep(Duration::from_millis(rand::random_range(300..1_500))).await;
         kill_serving(&mut nodes, "redis").await;

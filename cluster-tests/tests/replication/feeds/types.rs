@@ -2,8 +2,8 @@
 //! the row again by that value.
 
 use cluster_tests::on_both_flavours;
+use cluster_tests::profile::is_quick_profile;
 use cluster_tests::servers::Flavour;
-use cluster_tests::thrift::is_thrifty;
 use cluster_tests::types::{TypeColumn, columns, unknown_types};
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
@@ -117,7 +117,7 @@ async fn every_character_is_what_the_server_takes_it_for_or_comes_as_bytes(flavo
     let sets = "SELECT character_set_name, maxlen FROM information_schema.character_sets WHERE character_set_name NOT \
                 REGEXP '^(utf|ucs|binary)'";
     // Rows of the tables that have symbols.
-    let leads = if is_thrifty() { "IN (0x81, 0xa1, 0xa2)" } else { "> 127" };
+    let leads = if is_quick_profile() { "IN (0x81, 0xa1, 0xa2)" } else { "> 127" };
     let mut records = 0;
     for (set, width) in site.server.query::<(String, u8)>(sets).await {
         let codes = format!(

@@ -10,7 +10,7 @@ use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::site::{FEED, Site, lines, told, wait_feed};
 

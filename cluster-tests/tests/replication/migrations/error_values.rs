@@ -5,7 +5,7 @@ use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use cluster_tests::types::{columns, unknown_types};
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::{at_bj, at_sh, next_second};
 use crate::pair::{BOTH_WAYS, ONE_WAY, Pair, wait_rows};

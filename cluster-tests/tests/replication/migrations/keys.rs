@@ -3,7 +3,7 @@
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::{at_bj, at_sh, next_second, repair, statement_in, stopped_back, wait_both};
 use crate::ddl::support::wait_hold;

@@ -4,7 +4,7 @@
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::{at_bj, at_sh, next_second, wait_both};
 use crate::pair::{BOTH_WAYS, ONE_WAY, Pair, wait_rows};

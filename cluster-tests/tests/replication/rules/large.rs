@@ -6,7 +6,7 @@ use std::time::Duration;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use weft_actors::status::ChannelState;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use crate::pair::wait_rows;
 use crate::rules::operator::replay;

@@ -5,7 +5,7 @@ use cluster_tests::nodes::{PATIENCE, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::{Sites, both, copy_directory, promote, replicate};
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, SH, insert_many, wait_metric, wait_rows};

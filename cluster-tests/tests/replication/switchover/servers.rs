@@ -4,7 +4,7 @@ use cluster_tests::nodes::{Deployment, PATIENCE};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use cluster_tests::wait::wait_until;
-use weft_core::stop::StopCode;
+use weft_core::common::stop::StopCode;
 
 use super::{IDS, TABLES, TO_BJ, TO_SH, accepts, sites, switchover_grant, wait_fenced, weft_at};
 use crate::copy::edit;

@@ -3,10 +3,10 @@
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
-use weft_core::binlog::image::Values;
-use weft_core::binlog::value::Value;
-use weft_core::filter::transform::condition::RowPredicate;
-use weft_core::filter::transform::parse::Expr;
+use weft_core::capture::binlog::image::Values;
+use weft_core::capture::binlog::value::Value;
+use weft_core::transport::filter::transform::condition::RowPredicate;
+use weft_core::transport::filter::transform::parse::Expr;
 
 use crate::decode::changes;
 use crate::decode::server::Server;

@@ -7,21 +7,21 @@ mod types;
 
 use std::collections::BTreeSet;
 
-use weft_core::binlog::assembler::{Assembled, RawTransaction};
-use weft_core::binlog::event::{EventHeader, EventType};
-use weft_core::binlog::format::Format;
-use weft_core::binlog::image::Values;
-use weft_core::binlog::missing_rows::MissingRows;
-use weft_core::binlog::query::leading;
-use weft_core::binlog::rows::{RowsEvent, RowsKind};
-use weft_core::binlog::table_map::{ColumnShape, TableMap, TableShape};
-use weft_core::binlog::write::ReplayBuilder;
-use weft_core::binlog::write::binlog_statement;
-use weft_core::catalog::{Column, TableVersion};
-use weft_core::flavour::Flavour;
-use weft_core::sink::literal::{key_list, write_literal};
-use weft_core::tables::{TableFilter, TableName};
-use weft_core::transaction::DdlKind;
+use weft_core::apply::applier::literal::{key_list, write_literal};
+use weft_core::capture::binlog::assembler::{Assembled, RawTransaction};
+use weft_core::capture::binlog::event::{EventHeader, EventType};
+use weft_core::capture::binlog::format::Format;
+use weft_core::capture::binlog::image::Values;
+use weft_core::capture::binlog::missing_rows::MissingRows;
+use weft_core::capture::binlog::query::leading;
+use weft_core::capture::binlog::rows::{RowsEvent, RowsKind};
+use weft_core::capture::binlog::table_map::{ColumnShape, TableMap, TableShape};
+use weft_core::capture::binlog::write::ReplayBuilder;
+use weft_core::capture::binlog::write::binlog_statement;
+use weft_core::common::catalog::{Column, TableVersion};
+use weft_core::common::flavour::Flavour;
+use weft_core::common::tables::{TableFilter, TableName};
+use weft_core::common::transaction::DdlKind;
 
 use server::{Server, events_of};
 use types::{EVERY_TYPE, ROWS};

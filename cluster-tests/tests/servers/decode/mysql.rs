@@ -2,15 +2,15 @@
 //! transactions and binary JSON.
 
 use cluster_tests::servers::{Flavour, Server, ServerOptions, has_mysql};
-use weft_core::binlog::assembler::{Assembled, RawTransaction};
-use weft_core::binlog::event::{EventType, body};
-use weft_core::binlog::format::Format;
-use weft_core::binlog::image::Values;
-use weft_core::binlog::json;
-use weft_core::binlog::rows::RowsKind;
-use weft_core::binlog::value::Value;
-use weft_core::flavour::Flavour as Writer;
-use weft_core::gtid::{GtidPosition, GtidSet};
+use weft_core::capture::binlog::assembler::{Assembled, RawTransaction};
+use weft_core::capture::binlog::event::{EventType, body};
+use weft_core::capture::binlog::format::Format;
+use weft_core::capture::binlog::image::Values;
+use weft_core::capture::binlog::json;
+use weft_core::capture::binlog::rows::RowsKind;
+use weft_core::capture::binlog::value::Value;
+use weft_core::common::flavour::Flavour as Writer;
+use weft_core::common::gtid::{GtidPosition, GtidSet};
 
 use crate::decode::server::{assembled_from, events_of};
 use crate::decode::{changes, literals};

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use cluster_tests::servers::{self, ServerOptions};
-use weft_core::binlog::assembler::{AssembleError, Assembled, Assembler, AssemblerConfig};
-use weft_core::binlog::event::EventHeader;
-use weft_core::binlog::format::{Checksum, Checksums, Format};
+use weft_core::capture::binlog::assembler::{AssembleError, Assembled, Assembler, AssemblerConfig};
+use weft_core::capture::binlog::event::EventHeader;
+use weft_core::capture::binlog::format::{Checksum, Checksums, Format};
 
 /// A MariaDB server of its own, gone with its data when dropped.
 pub(crate) struct Server {

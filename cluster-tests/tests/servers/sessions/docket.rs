@@ -6,8 +6,8 @@ use cluster_tests::nodes::PATIENCE;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
-use weft_actors::referee::ports::Docket;
-use weft_mysql::apply::docket::ServerDocket;
+use weft_actors::resolver::ports::PendingConflicts;
+use weft_mysql::apply::pending_conflicts::ServerConflicts;
 use weft_mysql::servers::Servers;
 
 use crate::sessions::support::{TARGET, endpoint, execute, installed_on};
@@ -26,7 +26,7 @@ async fn a_hearing_has_the_conflicts_of_the_transaction_that_it_waited_for(flavo
     let server = installed_on(flavour, 2, TARGET).await;
     let create = "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY, n INT); INSERT INTO shop.t VALUES (1, 0)";
     server.execute(&format!("{create}; {RECORD}")).await;
-    let docket = ServerDocket::new(Arc::new(Servers::new(TARGET, vec![endpoint(&server)])), TARGET);
+    let docket = ServerConflicts::new(Arc::new(Servers::new(TARGET, vec![endpoint(&server)])), TARGET);
     let case = docket.open(1).await.expect("the server answers").remove(0);
     let mut applying = server.conn().await;
     // The table is new to it at first, and then known.

@@ -2,8 +2,8 @@
 
 use cluster_tests::servers::GaleraCluster;
 use weft_actors::ports::Target;
-use weft_core::scn::Scn;
-use weft_core::sink::step::{Found, Isolation, LockBy, Outcome, Step};
+use weft_core::apply::applier::step::{Found, Isolation, LockBy, Outcome, Step};
+use weft_core::common::scn::Scn;
 use weft_mysql::apply::ServerTarget;
 
 use crate::sessions::support::{Pair, SOURCE, installed, mark, ok, options, requests};

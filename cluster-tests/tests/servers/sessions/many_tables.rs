@@ -5,7 +5,7 @@ use cluster_tests::servers::{Flavour, has_mysql};
 use mysql_async::Error;
 use mysql_async::prelude::Queryable;
 use weft_actors::ports::Session;
-use weft_core::sink::step::{Outcome, Step};
+use weft_core::apply::applier::step::{Outcome, Step};
 
 use crate::sessions::support::{Pair, Way, apply, assert_noticed, begin, execute, mark, ok, writes};
 

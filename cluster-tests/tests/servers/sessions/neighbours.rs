@@ -9,12 +9,12 @@ use futures::future::join_all;
 use mysql_async::prelude::Queryable;
 use weft_actors::ports::holding::HoldingTarget;
 use weft_actors::ports::{Recovered, Target, TargetError};
-use weft_core::channel::recovery::StoredWatermark;
-use weft_core::hold::regroup::{LineAt, Regroup};
-use weft_core::scn::Scn;
-use weft_core::stop::StopCode;
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
+use weft_core::apply::hold::regroup::{QueueAt, Regroup};
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::StopCode;
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
+use weft_core::transport::channel::recovery::StoredWatermark;
 use weft_mysql::apply::ServerTarget;
 
 use crate::sessions::support::{TARGET, installed_on, options};
@@ -49,11 +49,11 @@ async fn part_and_join(target: &ServerTarget) -> Result<(), TargetError> {
         .await?;
     let main = target.recover(SHARDS, None).await?;
     let line = main.lines.0[0].id;
-    let side = target.side(line).recover(SHARDS, None).await?;
+    let held_queue = target.held_queue(line).recover(SHARDS, None).await?;
     target
         .regroup(Regroup::Join {
-            from: (line, stored(&side)),
-            into: LineAt { line: None, stored: stored(&main) },
+            from: (line, stored(&held_queue)),
+            into: QueueAt { line: None, stored: stored(&main) },
         })
         .await
 }

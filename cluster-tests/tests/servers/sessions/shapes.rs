@@ -4,8 +4,8 @@
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, has_mysql};
 use mysql_async::prelude::Queryable;
-use weft_core::sink::step::{Isolation, Outcome, Step};
-use weft_core::stop::StopCode;
+use weft_core::apply::applier::step::{Isolation, Outcome, Step};
+use weft_core::common::stop::StopCode;
 
 use crate::sessions::support::{Pair, Way, apply, apply_altered, assert_noticed, ok, writes};
 

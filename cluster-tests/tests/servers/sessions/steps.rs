@@ -1,13 +1,15 @@
 //! Tests every step of the applier's session, both by replaying row events and by SQL.
 
 use cluster_tests::servers::Flavour;
-use weft_core::filter::verdict::Verdict;
-use weft_core::key_hash::KeyHash;
-use weft_core::sink::step::{
+use weft_core::apply::applier::step::{
     ConflictRecord, Found, Isolation, LockBy, LockRow, Outcome, ReadRow, RowSeen, RowWrite, Step, WriteOp,
 };
-use weft_core::stop::StopCode;
-use weft_core::{instance::InstanceId, scn::Scn, time::Micros, version::Version};
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::stop::StopCode;
+use weft_core::transport::filter::verdict::Verdict;
+use weft_core::{
+    common::instance::InstanceId, common::scn::Scn, common::time::Micros, common::version::Version,
+};
 
 use weft_actors::ports::Target;
 use weft_mysql::apply::ServerTarget;
@@ -270,10 +272,10 @@ async fn holder_of_a_unique_value_is_named_by_its_key_and_deleted() {
         let outcome = session.run(Step::Lock(requests(&delivery, LockBy::UniqueKey(0)))).await;
         let Outcome::Locked(found) = outcome else { panic!("{outcome:?}") };
         let [Found::Holder { key, delete_events }, Found::No] = &found[..] else { panic!("{found:?}") };
-        let mut keys = weft_core::key::TableKeys::new(&own.tables[0]);
+        let mut keys = weft_core::capture::key::TableKeys::new(&own.tables[0]);
         let rows = own.transaction.rows().expect("rows were captured");
         let image = own.transaction.bytes(rows.rows[0].after);
-        let values: Vec<_> = weft_core::binlog::image::Values::new(&own.tables[0].columns, image)
+        let values: Vec<_> = weft_core::capture::binlog::image::Values::new(&own.tables[0].columns, image)
             .collect::<Result<_, _>>()
             .expect("the image is whole");
         assert_eq!(*key, keys.primary(&own.tables[0].columns, &values));
@@ -366,7 +368,7 @@ async fn a_row_is_told_from_the_one_that_a_change_was_made_upon() {
             server.execute(&format!("USE s; SET sql_mode = '', time_zone = '+00:00'; {rows}; {point}")).await;
         }
         let delivery = pair.capture("UPDATE t SET x = 'changed'").await;
-        let seen_of = async |delivery: &std::sync::Arc<weft_core::delivery::Delivery>| {
+        let seen_of = async |delivery: &std::sync::Arc<weft_core::transport::delivery::Delivery>| {
             let mut session = pair.session(Way::Sql).await;
             let stamps = &delivery.transaction.rows().expect("rows were captured").rows;
             let request = stamps.iter().map(|row| ReadRow {

@@ -6,21 +6,25 @@ use std::sync::Arc;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use mysql_async::Conn;
 use weft_actors::ports::{Session, SourceMetadata, SourceWriter, Target};
-use weft_core::binlog::event::EventHeader;
-use weft_core::binlog::format::{Checksum, Checksums, Format};
-use weft_core::binlog::rows::{RowsEvent, RowsKind};
-use weft_core::binlog::table_map::{ColumnShape, TableMap, TableShape};
-use weft_core::catalog::{CatalogId, TableVersion};
-use weft_core::delivery::Delivery;
-use weft_core::instance::InstanceId;
-use weft_core::key_hash::KeyHash;
-use weft_core::mark::Mark;
-use weft_core::scn::Scn;
-use weft_core::sink::step::{Isolation, LockBy, LockRow, Outcome, Overwritten, RowWrite, Step, WriteOp};
-use weft_core::stop::{Reason, StopKind};
-use weft_core::time::Micros;
-use weft_core::transaction::{Body, RowKind, RowStamp, Rows, Span, TableUse, Transaction, TransactionHeader};
-use weft_core::version::Version;
+use weft_core::apply::applier::step::{
+    Isolation, LockBy, LockRow, Outcome, Overwritten, RowWrite, Step, WriteOp,
+};
+use weft_core::capture::binlog::event::EventHeader;
+use weft_core::capture::binlog::format::{Checksum, Checksums, Format};
+use weft_core::capture::binlog::rows::{RowsEvent, RowsKind};
+use weft_core::capture::binlog::table_map::{ColumnShape, TableMap, TableShape};
+use weft_core::capture::mark::Mark;
+use weft_core::common::catalog::{CatalogId, TableVersion};
+use weft_core::common::instance::InstanceId;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::{Reason, StopKind};
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{
+    Body, RowKind, RowStamp, Rows, Span, TableUse, Transaction, TransactionHeader,
+};
+use weft_core::common::version::Version;
+use weft_core::transport::delivery::Delivery;
 use weft_mysql::apply::{ServerTarget, TargetOptions};
 use weft_mysql::connect::Endpoint;
 use weft_mysql::source::ServerSource;
@@ -107,7 +111,7 @@ fn strip(file: &[u8]) -> Vec<(usize, Vec<u8>)> {
         let header = EventHeader::parse(&file[at..]).expect("a server's binlog holds whole events");
         let end = at + header.event_size as usize;
         let mut event = file[at..end].to_vec();
-        let format = header.kind == weft_core::binlog::event::EventType::FormatDescription;
+        let format = header.kind == weft_core::capture::binlog::event::EventType::FormatDescription;
         let stripped = checksums.strip(&mut event).expect("a server's checksums are right").len();
         if !format {
             event.truncate(stripped);

@@ -10,11 +10,11 @@ use cluster_tests::servers::Flavour;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use weft_actors::ports::Session;
-use weft_core::catalog::sql_type::SqlType;
-use weft_core::ddl::column_history::ColumnHistory;
-use weft_core::delivery::Delivery;
-use weft_core::sink::step::Outcome;
-use weft_core::stop::StopKind;
+use weft_core::apply::applier::step::Outcome;
+use weft_core::capture::ddl::column_history::ColumnHistory;
+use weft_core::common::catalog::sql_type::SqlType;
+use weft_core::common::stop::StopKind;
+use weft_core::transport::delivery::Delivery;
 
 use crate::sessions::support::{Pair, Way, apply_altered, execute};
 

@@ -4,17 +4,17 @@ use std::sync::{Arc, LazyLock};
 
 use rand::Rng;
 use rand::rngs::StdRng;
-use weft_core::binlog::event::HEADER_BYTES;
-use weft_core::binlog::image::Values;
-use weft_core::binlog::pack::{self, MapHead};
-use weft_core::binlog::table_map::TableMap;
-use weft_core::binlog::value::Value;
-use weft_core::cascade::{CascadeKey, ReferentialAction};
-use weft_core::catalog::{Column, TableVersion};
-use weft_core::flavour::Flavour;
-use weft_core::key::TableKeys;
-use weft_core::key_hash::KeyHash;
-use weft_core::tables::TableName;
+use weft_core::capture::binlog::event::HEADER_BYTES;
+use weft_core::capture::binlog::image::Values;
+use weft_core::capture::binlog::pack::{self, MapHead};
+use weft_core::capture::binlog::table_map::TableMap;
+use weft_core::capture::binlog::value::Value;
+use weft_core::capture::key::TableKeys;
+use weft_core::common::catalog::{Column, TableVersion};
+use weft_core::common::flavour::Flavour;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::tables::TableName;
+use weft_core::transport::cascade::{CascadeKey, ReferentialAction};
 
 /// The name and the primary key of each table.
 const SHAPES: [(&str, &[u16]); 9] = [

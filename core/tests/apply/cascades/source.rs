@@ -5,21 +5,21 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rand::Rng;
 use rand::rngs::StdRng;
-use weft_core::binlog::event::{EventHeader, EventType, HEADER_BYTES};
-use weft_core::binlog::format::Format;
-use weft_core::binlog::rows::NO_FOREIGN_KEY_CHECKS;
-use weft_core::binlog::table_map::TableMap;
-use weft_core::binlog::write::mysql_format;
-use weft_core::buffer::row_filter::RowFilter;
-use weft_core::buffer::select::{Selection, select};
-use weft_core::cascade::{CascadeKey, ReferentialAction};
-use weft_core::catalog::CatalogId;
-use weft_core::delivery::Delivery;
-use weft_core::ledger::Ledger;
-use weft_core::stamp::{Resolved, Scanner, stamp};
-use weft_core::tables::TableFilter;
-use weft_core::time::Micros;
-use weft_core::transaction::{Body, Part, Transaction, TransactionHeader};
+use weft_core::capture::binlog::event::{EventHeader, EventType, HEADER_BYTES};
+use weft_core::capture::binlog::format::Format;
+use weft_core::capture::binlog::rows::NO_FOREIGN_KEY_CHECKS;
+use weft_core::capture::binlog::table_map::TableMap;
+use weft_core::capture::binlog::write::mysql_format;
+use weft_core::capture::buffer::row_filter::RowFilter;
+use weft_core::capture::buffer::select::{Selection, select};
+use weft_core::capture::ledger::Ledger;
+use weft_core::capture::stamp::{Resolved, Scanner, stamp};
+use weft_core::common::catalog::CatalogId;
+use weft_core::common::tables::TableFilter;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{Body, Part, Transaction, TransactionHeader};
+use weft_core::transport::cascade::{CascadeKey, ReferentialAction};
+use weft_core::transport::delivery::Delivery;
 
 use super::database::{
     EXCLUDED, ModelChange, ModelDatabase, ModelRow, TABLES, WriteError, place_of, values_of, with_values,

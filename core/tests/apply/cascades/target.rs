@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use weft_core::cascade::{CascadeRow, CascadeRows, CascadeStep, ChildChange, ChildQuery, ChildWrite};
-use weft_core::key_hash::KeyHash;
-use weft_core::mark::Mark;
-use weft_core::sink::step::{Found, LockRow, Outcome, RowWrite, Step, WriteOp};
-use weft_core::transaction::Span;
+use weft_core::apply::applier::step::{Found, LockRow, Outcome, RowWrite, Step, WriteOp};
+use weft_core::capture::mark::Mark;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::transaction::Span;
+use weft_core::transport::cascade::{
+    CascadeRow, CascadeRows, CascadeStep, ChildChange, ChildQuery, ChildWrite,
+};
 
 use super::database::{ModelChange, ModelDatabase, TABLES, WriteError, place_of, values_of, with_values};
 

@@ -13,15 +13,17 @@ use std::sync::Arc;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
-use weft_core::buffer::row_filter::RowFilter;
-use weft_core::buffer::select::{Selection, select};
-use weft_core::cascade::{CascadeGraph, CascadeKey, OrphanFate, OrphanState, ReferentialAction, settle};
-use weft_core::delivery::Delivery;
-use weft_core::filter::decide::ConflictRule;
-use weft_core::sink::apply::{ApplyConfig, row_events};
-use weft_core::sink::merge::{Merging, Sums};
-use weft_core::tables::{NameCase, TableFilter};
-use weft_core::transaction::{Body, Part};
+use weft_core::apply::applier::batch::{ApplyConfig, row_events};
+use weft_core::apply::applier::merge::{Merging, Sums};
+use weft_core::capture::buffer::row_filter::RowFilter;
+use weft_core::capture::buffer::select::{Selection, select};
+use weft_core::common::tables::{NameCase, TableFilter};
+use weft_core::common::transaction::{Body, Part};
+use weft_core::transport::cascade::{
+    CascadeGraph, CascadeKey, OrphanFate, OrphanState, ReferentialAction, settle,
+};
+use weft_core::transport::delivery::Delivery;
+use weft_core::transport::filter::decide::ConflictRule;
 
 use super::database::{ModelChange, ModelDatabase, ModelRow, TABLES, place_of, with_values};
 use super::seeds;

@@ -3,23 +3,23 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use weft_core::binlog::table_map::TableMap;
-use weft_core::catalog::CatalogId;
-use weft_core::channel::runs::ShardRuns;
-use weft_core::delivery::Unit;
-use weft_core::filter::decide::ConflictRule;
-use weft_core::instance::InstanceId;
-use weft_core::key::rivals::rival_parts;
-use weft_core::ledger::Ledger;
-use weft_core::scn::{LogPosition, Scn};
-use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase, row_events};
-use weft_core::sink::merge::Merging;
-use weft_core::sink::step::{Found, LockBy, LockRow, Outcome, RowSeen, RowWrite, Step, WriteOp};
-use weft_core::stamp::{self, Resolved, Scanned, Scanner};
-use weft_core::stop::Stop;
-use weft_core::time::Micros;
-use weft_core::transaction::{Body, Span, Transaction, TransactionHeader};
-use weft_core::version::Version;
+use weft_core::apply::applier::batch::{Apply, ApplyConfig, Batcher, MarkBase, row_events};
+use weft_core::apply::applier::merge::Merging;
+use weft_core::apply::applier::step::{Found, LockBy, LockRow, Outcome, RowSeen, RowWrite, Step, WriteOp};
+use weft_core::capture::binlog::table_map::TableMap;
+use weft_core::capture::key::rivals::rival_parts;
+use weft_core::capture::ledger::Ledger;
+use weft_core::capture::stamp::{self, Resolved, Scanned, Scanner};
+use weft_core::common::catalog::CatalogId;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::{LogPosition, Scn};
+use weft_core::common::stop::Stop;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{Body, Span, Transaction, TransactionHeader};
+use weft_core::common::version::Version;
+use weft_core::transport::channel::runs::ShardRuns;
+use weft_core::transport::delivery::Unit;
+use weft_core::transport::filter::decide::ConflictRule;
 
 use super::table::{TextRow, TextTable};
 use crate::mesh::site::WINDOW_US;
@@ -89,7 +89,7 @@ impl TextSite {
             source,
             target: self.id,
             passes_on: is_two_way,
-            began_apart: false,
+            began_with_different_rows: false,
             decides: false,
             merging: Merging::No,
             row_events,

@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use weft_core::binlog::event::{EventHeader, EventType, HEADER_BYTES};
-use weft_core::binlog::image::Values;
-use weft_core::binlog::pack::{self, MapHead};
-use weft_core::binlog::table_map::TableMap;
-use weft_core::binlog::value::Value;
-use weft_core::catalog::index::IndexPart;
-use weft_core::catalog::{Column, TableVersion, UniqueKey};
-use weft_core::key::{PRIMARY, TableKeys};
-use weft_core::key_hash::KeyHash;
-use weft_core::tables::TableName;
+use weft_core::capture::binlog::event::{EventHeader, EventType, HEADER_BYTES};
+use weft_core::capture::binlog::image::Values;
+use weft_core::capture::binlog::pack::{self, MapHead};
+use weft_core::capture::binlog::table_map::TableMap;
+use weft_core::capture::binlog::value::Value;
+use weft_core::capture::key::{PRIMARY, TableKeys};
+use weft_core::common::catalog::index::IndexPart;
+use weft_core::common::catalog::{Column, TableVersion, UniqueKey};
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::tables::TableName;
 
 use crate::mesh::table::FLAVOUR;
 

@@ -6,8 +6,8 @@
 //! A delete that its row has survived is such a loss. The sum is still exact then, unless the delete was made
 //! before a merge had reached its site, or was forgotten by the site that inserted the row again.
 
-use weft_core::filter::verdict::Verdict;
-use weft_core::sink::merge::{Loss, LossCause};
+use weft_core::apply::applier::merge::{Loss, LossCause};
+use weft_core::transport::filter::verdict::Verdict;
 
 use crate::mesh::site::WINDOW_US;
 use crate::mesh::table::Row;

@@ -1,8 +1,8 @@
 //! Tests each rule of merging with the shortest scenario that would fail without it. `D` is the deciding
 //! site.
 
-use weft_core::filter::verdict::Verdict;
-use weft_core::sink::merge::{LossCause, MergeSide};
+use weft_core::apply::applier::merge::{LossCause, MergeSide};
+use weft_core::transport::filter::verdict::Verdict;
 
 use super::FIRST;
 use crate::mesh::table::{Row, TABLE, with_computed_key};

@@ -1,13 +1,14 @@
 //! A model of a deciding site's conflict log, which passes its open conflicts to the real resolver logic.
 
-use weft_core::filter::referee::{
-    self, Answers, Case, ConflictingRow, Entry, Hearing, PureRule, Rule, Ruling, hear,
+use weft_core::apply::applier::step::ConflictRecord;
+use weft_core::capture::ledger::Ledger;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::version::Version;
+use weft_core::transport::filter::resolver::{
+    self, CaseDecision, ConflictCase, ConflictingRow, Entry, PureRule, Rule, Ruling, WebhookReplies,
+    decide_case,
 };
-use weft_core::filter::verdict::Verdict;
-use weft_core::key_hash::KeyHash;
-use weft_core::ledger::Ledger;
-use weft_core::sink::step::ConflictRecord;
-use weft_core::version::Version;
+use weft_core::transport::filter::verdict::Verdict;
 
 use super::kept::{Columns, Kept};
 use super::table::Row;
@@ -15,13 +16,13 @@ use super::world::tell;
 
 /// Of one row.
 #[derive(Debug, Clone, Default)]
-pub struct Docket {
+pub struct PendingConflicts {
     pub entries: Vec<Entry>,
     /// The row that lost in each.
     losers: Vec<Option<Row>>,
 }
 
-impl Docket {
+impl PendingConflicts {
     pub fn record(&mut self, record: &ConflictRecord, local: Option<Row>, kept: &Kept) {
         let incoming = record.incoming.map(|image| Row::read(record.delivery.transaction.bytes(image)));
         let side = |version, row, columns| ConflictingRow { version, row: texts(row, columns) };
@@ -52,15 +53,17 @@ impl Docket {
 
     /// Closes the conflicts that can be decided. If the rule prefers another row, returns that row and the
     /// change that first wrote it.
-    pub fn hear(
+    pub fn decide_case(
         &mut self,
         rule: &PureRule,
         (key, row): (KeyHash, Option<Row>),
         columns: Columns,
         ledger: &Ledger,
     ) -> Option<(Option<Row>, Option<Version>)> {
-        let case = Case::new(key, self.entries.clone(), texts(row, columns), ledger);
-        let Hearing::Ruled(ruled) = hear(&case, &Rule::Pure(rule.clone()), &Answers::new()) else {
+        let case = ConflictCase::new(key, self.entries.clone(), texts(row, columns), ledger);
+        let CaseDecision::Resolution(ruled) =
+            decide_case(&case, &Rule::Pure(rule.clone()), &WebhookReplies::new())
+        else {
             return None;
         };
         for close in &ruled.closes {
@@ -72,7 +75,7 @@ impl Docket {
     }
 }
 
-fn texts(row: Option<Row>, columns: Columns) -> Option<referee::Row> {
+fn texts(row: Option<Row>, columns: Columns) -> Option<resolver::Row> {
     let values = [("n", row?.n), ("further", columns.into())];
     Some(values.map(|(name, value)| (name.to_owned(), Some(value.to_string()))).into())
 }

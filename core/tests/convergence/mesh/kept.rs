@@ -4,13 +4,13 @@
 //! All sites really have the same table, so the extra columns are imaginary. The placeholder that a
 //! compensating write replaces appears in `a`, as the number of its column.
 
-use weft_core::instance::InstanceId;
-use weft_core::key_hash::KeyHash;
-use weft_core::mark::Mark;
-use weft_core::sink::answers::AnswerVersions;
-use weft_core::sink::compensation::StepWrites;
-use weft_core::sink::step::{RowWrite, WriteOp};
-use weft_core::version::Version;
+use weft_core::apply::applier::compensation::StepWrites;
+use weft_core::apply::applier::compensation_versions::CompensationVersions;
+use weft_core::apply::applier::step::{RowWrite, WriteOp};
+use weft_core::capture::mark::Mark;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::version::Version;
 
 use super::table::Row;
 
@@ -46,6 +46,9 @@ impl Kept {
     pub fn answers(&mut self, target: InstanceId) -> Option<(Mark, Vec<Row>)> {
         let (rows, changes): (Vec<Row>, Vec<_>) = std::mem::take(&mut self.again).into_iter().unzip();
         let mark = self.mark.take().filter(|_| !rows.is_empty())?;
-        Some((Mark { named: AnswerVersions::default().answer(changes.into_iter(), target), ..mark }, rows))
+        Some((
+            Mark { named: CompensationVersions::default().compensate(changes.into_iter(), target), ..mark },
+            rows,
+        ))
     }
 }

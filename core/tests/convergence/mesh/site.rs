@@ -5,28 +5,28 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use weft_core::catalog::{CatalogId, TableVersion};
-use weft_core::channel::runs::ShardRuns;
-use weft_core::delivery::Unit;
-use weft_core::filter::decide::ConflictRule;
-use weft_core::filter::referee::PureRule;
-use weft_core::instance::InstanceId;
-use weft_core::key_hash::KeyHash;
-use weft_core::ledger::{Ledger, LedgerView};
-use weft_core::scn::{LogPosition, Scn};
-use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase, row_events};
-use weft_core::sink::merge::{Credit, Derivations, HeldRow, HeldTable, Merging, Sums};
-use weft_core::sink::step::{
+use weft_core::apply::applier::batch::{Apply, ApplyConfig, Batcher, MarkBase, row_events};
+use weft_core::apply::applier::merge::{Credit, Derivations, Merging, Sums, TargetRow, TargetRowLayout};
+use weft_core::apply::applier::step::{
     ConflictRecord, Found, LockBy, LockRow, Outcome, Overwritten, RowSeen, RowWrite, Step, WriteOp,
 };
-use weft_core::stamp::{self, Naming, Resolved, Scanned, Scanner};
-use weft_core::stop::{Stop, StopCode, StopKind};
-use weft_core::tables::TableFilter;
-use weft_core::time::Micros;
-use weft_core::transaction::{Body, Transaction, TransactionHeader};
-use weft_core::version::Version;
+use weft_core::capture::ledger::{Ledger, LedgerView};
+use weft_core::capture::stamp::{self, MarkVersions, Resolved, Scanned, Scanner};
+use weft_core::common::catalog::{CatalogId, TableVersion};
+use weft_core::common::instance::InstanceId;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::{LogPosition, Scn};
+use weft_core::common::stop::{Stop, StopCode, StopKind};
+use weft_core::common::tables::TableFilter;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{Body, Transaction, TransactionHeader};
+use weft_core::common::version::Version;
+use weft_core::transport::channel::runs::ShardRuns;
+use weft_core::transport::delivery::Unit;
+use weft_core::transport::filter::decide::ConflictRule;
+use weft_core::transport::filter::resolver::PureRule;
 
-use super::docket::Docket;
+use super::docket::PendingConflicts;
 use super::kept::Kept;
 use super::table::{self, Event, FLAVOUR, FORMAT, Row, TABLE};
 
@@ -52,12 +52,12 @@ pub struct Stored {
     credits: BTreeMap<KeyHash, Credit>,
     pub conflicts: Vec<ConflictRecord>,
     /// Where it decides by a rule.
-    pub docket: Option<Docket>,
+    pub docket: Option<PendingConflicts>,
     pub kept: Kept,
     /// Of the open transaction.
     events: Vec<u8>,
     rows_read: Vec<Option<Row>>,
-    overturned: Vec<stamp::Overturn>,
+    overturned: Vec<stamp::OverturnedConflict>,
     /// Rows that it is yet to write, whose writers have not seen the version that is here.
     unseen: BTreeSet<KeyHash>,
 }
@@ -102,18 +102,19 @@ impl Site {
     /// Has it go by a rule that chooses a row.
     pub fn go_by_rule(&mut self, decides: bool) {
         (self.merging, self.scanner) = (Merging::No, Scanner::new("site"));
-        self.stored.docket = decides.then(Docket::default);
+        self.stored.docket = decides.then(PendingConflicts::default);
     }
 
     /// Resolves the conflicts of the row with this key, and writes the row that the rule prefers.
-    pub fn hear(&mut self, rule: &PureRule, of: Row, time: Micros) {
+    pub fn decide_case(&mut self, rule: &PureRule, of: Row, time: Micros) {
         let Stored { docket: Some(docket), rows, kept, .. } = &mut self.stored else {
             panic!("it does not decide")
         };
         let row = rows.get(&of.id).copied();
-        if let Some((wanted, stands_for)) = docket.hear(rule, (of.key(), row), kept.here, &self.ledger) {
+        if let Some((wanted, stands_for)) = docket.decide_case(rule, (of.key(), row), kept.here, &self.ledger)
+        {
             self.stored.put((row, wanted));
-            self.stored.overturned.push(stamp::Overturn { row: of.key(), stands_for });
+            self.stored.overturned.push(stamp::OverturnedConflict { row: of.key(), stands_for });
             self.commit(time);
         }
     }
@@ -121,26 +122,26 @@ impl Site {
     /// Commits what was written, and captures it. Gives the version of its local rows.
     pub fn commit(&mut self, time: Micros) -> Version {
         let events = Bytes::from(std::mem::take(&mut self.stored.events));
-        let mut resolve = |_: &weft_core::binlog::table_map::TableMap<'_>| {
+        let mut resolve = |_: &weft_core::capture::binlog::table_map::TableMap<'_>| {
             Resolved::Wanted(CatalogId(1), self.stored.table.clone())
         };
         let Scanned { mut rows, raw, marks, merged, .. } =
             self.scanner.scan(&events, &FORMAT, 0, &mut resolve).expect("sound events");
-        let known = stamp::max_known(&rows, &marks, &mut Naming::default(), &self.ledger);
+        let known = stamp::max_known(&rows, &marks, &mut MarkVersions::default(), &self.ledger);
         let stamped = match known {
             Some(known) if !self.leaves_room => time.max(known.plus(1)),
             _ => stamp::stamp_time(time, None, known, &self.ledger).time,
         };
         let local = Version::new(stamped, self.id);
-        let mut naming = Naming::default();
-        stamp::stamp_merging(&mut rows, &marks, &mut naming, &mut self.ledger, local, (&merged, &raw));
+        let mut mark_versions = MarkVersions::default();
+        stamp::stamp_merging(&mut rows, &marks, &mut mark_versions, &mut self.ledger, local, (&merged, &raw));
         stamp::note_verdicts(
             &mut rows,
             &std::mem::take(&mut self.stored.overturned),
             &mut self.ledger,
             local,
         );
-        stamp::finish(&mut rows, &mut naming, &mut self.ledger);
+        stamp::finish(&mut rows, &mut mark_versions, &mut self.ledger);
         self.log(time, Body::Rows(rows), raw);
         let raised = self.frames.last().and_then(|frame| stamp::raised_time(frame, self.id));
         assert!(marks.is_empty() || raised.is_none(), "a merged row was taken for a local one");
@@ -186,7 +187,7 @@ impl Site {
             source,
             target: self.id,
             passes_on: false,
-            began_apart: false,
+            began_with_different_rows: false,
             decides: self.stored.docket.is_some(),
             merging: self.merging.clone(),
             row_events,
@@ -315,14 +316,20 @@ impl Stored {
         found.unwrap_or(Found::No)
     }
 
-    fn held(&self, row: Row) -> HeldRow {
+    fn held(&self, row: Row) -> TargetRow {
         let (version, map) = ((*self.table).clone(), TABLE.map.clone());
         let places = (0..version.columns.len()).map(Some).collect();
         let derivations =
             Derivations { expressions: vec![("g".into(), "`n` MOD 5".into())], utc_offsets_s: [0; 2] };
-        let table =
-            Arc::new(HeldTable { version, map, flavour: FLAVOUR, places, converts: false, derivations });
-        HeldRow { table, image: row.image() }
+        let table = Arc::new(TargetRowLayout {
+            version,
+            map,
+            flavour: FLAVOUR,
+            places,
+            converts: false,
+            derivations,
+        });
+        TargetRow { table, image: row.image() }
     }
 
     /// Whether no other row has one of its unique values.
@@ -339,9 +346,12 @@ impl Stored {
 
     fn write(&mut self, write: &RowWrite, step: &[RowWrite]) -> Result<(), Outcome> {
         // The write that it beats may have set a column which only this site has, and loses at the others.
-        let is_unseen = self.unseen.remove(&write.key) && write.replaces != Overwritten::Answered;
+        let is_unseen = self.unseen.remove(&write.key) && write.replaces != Overwritten::Compensated;
         if is_unseen && matches!(write.op, WriteOp::Update { .. }) {
-            assert!(write.is_to_answer(false, || false), "kept values would stay here alone: {write:?}");
+            assert!(
+                write.is_to_be_compensated(false, || false),
+                "kept values would stay here alone: {write:?}"
+            );
         }
         let read = |span| Row::read(write.delivery.transaction.bytes(span));
         let there = |span| self.rows.get(&read(span).id).copied();

@@ -3,21 +3,21 @@
 
 use std::sync::{Arc, LazyLock};
 
-use weft_core::binlog::event::{EventHeader, EventType, HEADER_BYTES};
-use weft_core::binlog::format::Format;
-use weft_core::binlog::image::Values;
-use weft_core::binlog::pack::{self, MapHead};
-use weft_core::binlog::rows::RowsKind;
-use weft_core::binlog::table_map::TableMap;
-use weft_core::binlog::value::Value;
-use weft_core::binlog::write::{mysql_format, row_event};
-use weft_core::catalog::{Column, TableVersion, UniqueKey};
-use weft_core::charset::BINARY;
-use weft_core::flavour::Flavour;
-use weft_core::key::TableKeys;
-use weft_core::key_hash::KeyHash;
-use weft_core::mark::Mark;
-use weft_core::tables::TableName;
+use weft_core::capture::binlog::event::{EventHeader, EventType, HEADER_BYTES};
+use weft_core::capture::binlog::format::Format;
+use weft_core::capture::binlog::image::Values;
+use weft_core::capture::binlog::pack::{self, MapHead};
+use weft_core::capture::binlog::rows::RowsKind;
+use weft_core::capture::binlog::table_map::TableMap;
+use weft_core::capture::binlog::value::Value;
+use weft_core::capture::binlog::write::{mysql_format, row_event};
+use weft_core::capture::key::TableKeys;
+use weft_core::capture::mark::Mark;
+use weft_core::common::catalog::{Column, TableVersion, UniqueKey};
+use weft_core::common::charset::BINARY;
+use weft_core::common::flavour::Flavour;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::tables::TableName;
 
 pub const FLAVOUR: Flavour = Flavour::MySql;
 

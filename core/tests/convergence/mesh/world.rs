@@ -3,20 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use weft_core::buffer::row_filter::RowFilter;
-use weft_core::buffer::select::{Selection, select_unless};
-use weft_core::catalog::TableVersion;
-use weft_core::delivery::{Delivery, Unit};
-use weft_core::filter::referee::PureRule;
-use weft_core::instance::InstanceId;
-use weft_core::ledger::LedgerView;
-use weft_core::sink::step::ConflictRecord;
-use weft_core::tables::TableFilter;
-use weft_core::time::Micros;
-use weft_core::transaction::{Body, Part, RowStamp, Transaction};
-use weft_core::version::Version;
+use weft_core::apply::applier::step::ConflictRecord;
+use weft_core::capture::buffer::row_filter::RowFilter;
+use weft_core::capture::buffer::select::{Selection, select_unless};
+use weft_core::capture::ledger::LedgerView;
+use weft_core::common::catalog::TableVersion;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::tables::TableFilter;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{Body, Part, RowStamp, Transaction};
+use weft_core::common::version::Version;
+use weft_core::transport::delivery::{Delivery, Unit};
+use weft_core::transport::filter::resolver::PureRule;
 
-use super::docket::Docket;
+use super::docket::PendingConflicts;
 use super::site::{Site, WINDOW_US};
 use super::table::{Event, FORMAT, Row, TABLE};
 
@@ -146,14 +146,14 @@ impl World {
         }
     }
 
-    pub fn docket(&mut self) -> &mut Docket {
+    pub fn docket(&mut self) -> &mut PendingConflicts {
         self.sites[0].stored.docket.as_mut().expect("the first site decides by a rule")
     }
 
     /// Makes the first site resolve the conflicts of the row with this key.
-    pub fn hear(&mut self, rule: &PureRule, of: Row) {
+    pub fn decide_case(&mut self, rule: &PureRule, of: Row) {
         let clock = self.clock(0);
-        self.sites[0].hear(rule, of, clock);
+        self.sites[0].decide_case(rule, of, clock);
     }
 
     /// Everything arrives that no cut holds back.

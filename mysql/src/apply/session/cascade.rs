@@ -1,4 +1,4 @@
-//! Carries out the steps of a [cascade](weft_core::cascade).
+//! Carries out the steps of a [cascade](weft_core::transport::cascade).
 //!
 //! Only the columns that a cascade needs are read and written. The server finds the rest of a row by its primary key, and
 //! logs all of it.
@@ -16,17 +16,17 @@ mod write;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use weft_core::binlog::pack::MapHead;
-use weft_core::cascade::{CascadeKey, CascadeStep};
-use weft_core::catalog::TableVersion;
-use weft_core::sink::step::Outcome;
-use weft_core::stop::StopCode;
-use weft_core::tables::TableName;
+use weft_core::apply::applier::step::Outcome;
+use weft_core::capture::binlog::pack::MapHead;
+use weft_core::common::catalog::TableVersion;
+use weft_core::common::stop::StopCode;
+use weft_core::common::tables::TableName;
+use weft_core::transport::cascade::{CascadeKey, CascadeStep};
 
 use super::TargetSession;
 use crate::apply::TargetOptions;
 use crate::apply::errors::StepFailure;
-use crate::apply::packed::PackedTable;
+use crate::apply::row_packer::PackedTable;
 use crate::apply::shape::Shape;
 
 /// Caches how a session reads and writes child tables, by table and column indexes.
@@ -67,7 +67,7 @@ async fn layout(
     if let Some(known) = session.child_layouts.0.get(&of).filter(|known| Arc::ptr_eq(&known.shape, shape)) {
         return Ok(Arc::clone(known));
     }
-    session.send_ahead().await?;
+    session.run_deferred().await?;
     let (flavour, server_id) = (session.dialect.flavour(), session.server_id);
     let head = MapHead { flavour, server_id, timestamp: 0, has_hidden_key: false };
     let packed =

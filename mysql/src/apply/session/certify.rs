@@ -10,12 +10,12 @@
 
 use std::sync::Arc;
 
-use weft_core::catalog::TableVersion;
-use weft_core::instance::InstanceId;
-use weft_core::key_hash::KeyHash;
-use weft_core::sink::step::{Found, LockBy, LockRow, Overwritten, RowWrite, WriteOp};
-use weft_core::time::Micros;
-use weft_core::version::Version;
+use weft_core::apply::applier::step::{Found, LockBy, LockRow, Overwritten, RowWrite, WriteOp};
+use weft_core::common::catalog::TableVersion;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::time::Micros;
+use weft_core::common::version::Version;
 
 use super::row_group::RowGroup;
 use super::{TargetSession, find, row_events};
@@ -35,7 +35,7 @@ pub(super) async fn locked_rows(
     }
     for is_there in [true, false] {
         // A batch that locks no gaps inserts all of its missing rows.
-        if !is_there && !session.ahead.keeps_snapshot() {
+        if !is_there && !session.deferred.keeps_snapshot() {
             continue;
         }
         let wanted = rows.iter().zip(found).filter(|(row, found)| {
@@ -66,11 +66,11 @@ fn table_of(row: &LockRow) -> &Arc<TableVersion> {
 async fn touch(session: &mut TargetSession, rows: &[LockRow], is_there: bool) -> Result<(), StepFailure> {
     let table = Arc::clone(table_of(&rows[0]));
     let shape = session.shape(&table.name).await?;
-    session.ahead.savepoint(SAVEPOINT, session.dialect.flavour());
+    session.deferred.savepoint(SAVEPOINT, session.dialect.flavour());
     if !shape.table.is_versioned() && session.takes_images(&rows[0].delivery.format, &table, &shape) {
         let writes = Vec::from_iter(rows.iter().map(|row| write_of(row, is_there)));
         let has_generated = shape.table.columns.iter().any(|column| column.generated);
-        session.send_ahead().await?;
+        session.run_deferred().await?;
         match row_events::replay(session, &[RowGroup { table, rows: &writes, has_generated }]).await {
             Ok(()) => return take_back(session).await,
             // Another row has one of the unique values, for example.

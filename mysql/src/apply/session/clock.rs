@@ -1,15 +1,15 @@
-//! Runs the statements for a system-versioned table [with the source's times](weft_core::sink::versioned).
+//! Runs the statements for a system-versioned table [with the source's times](weft_core::apply::applier::system_versioning).
 
 use mysql_async::Error;
-use weft_core::sink::step::RowWrite;
-use weft_core::sink::versioned::changed_at;
-use weft_core::time::Micros;
+use weft_core::apply::applier::step::RowWrite;
+use weft_core::apply::applier::system_versioning::changed_at;
+use weft_core::common::time::Micros;
 
 use super::TargetSession;
 use super::row_group::RowGroup;
 use crate::apply::errors::StepFailure;
 use crate::apply::shape::Shape;
-use crate::ask::Ask;
+use crate::checked_query::CheckedQuery;
 
 /// Splits a group into runs of rows with the same time. A time of `None` means that the server's clock is
 /// used.
@@ -45,7 +45,7 @@ async fn may_set_time(session: &mut TargetSession) -> Result<bool, StepFailure> 
     if let Some(may) = session.may_set_time {
         return Ok(may);
     }
-    session.send_ahead().await?;
+    session.run_deferred().await?;
     let tried = session.conn.query_drop(at(Some(Micros::from_secs(1)), "DO 1".to_owned())).await;
     let may = match tried {
         Ok(()) => true,

@@ -2,21 +2,21 @@
 //! resolves it, so the log shows only what was committed.
 
 use mysql_async::{Error, Value as Sql};
-use weft_core::binlog::value::Value;
-use weft_core::catalog::TableVersion;
-use weft_core::filter::referee::{KeptColumns, Row, Ruling};
-use weft_core::filter::verdict::Verdict;
-use weft_core::sink::answers::is_relayed_answer;
-use weft_core::sink::merge::MergeAccount;
-use weft_core::sink::step::ConflictRecord;
+use weft_core::apply::applier::compensation_versions::is_relayed_compensation;
+use weft_core::apply::applier::merge::MergeAccount;
+use weft_core::apply::applier::step::ConflictRecord;
+use weft_core::capture::binlog::value::Value;
+use weft_core::common::catalog::TableVersion;
+use weft_core::transport::filter::resolver::{Row, Ruling, StoredColumns};
+use weft_core::transport::filter::verdict::Verdict;
 
 use super::TargetSession;
 use super::find::{self, RowRead};
 use super::orphans::EvictedRow;
 use crate::apply::errors::StepFailure;
-use crate::apply::notes::{REWOUND, SKIPPED};
-use crate::apply::{exact, json, values};
-use crate::ask::Ask;
+use crate::apply::operator_log::{REWOUND, SKIPPED};
+use crate::apply::{json, row_literals, values};
+use crate::checked_query::CheckedQuery;
 use crate::conn::Conn;
 use crate::schema::UNKNOWN_COLUMN;
 
@@ -127,7 +127,7 @@ async fn moments_here(session: &mut TargetSession, record: &ConflictRecord) -> R
     let table = &record.delivery.tables[usize::from(record.table)];
     let Some(incoming) = record.incoming else { return Ok(Row::new()) };
     let values = values::decode(&session.options, table, record.delivery.transaction.bytes(incoming))?;
-    let Some(object) = json::moments(table, &values, &session.shapes.proved(&table.name).table) else {
+    let Some(object) = json::moments(table, &values, &session.shapes.verified(&table.name).table) else {
         return Ok(Row::new());
     };
     let rows = session.rows(&format!("SELECT {object}"), "recording conflicts").await?;
@@ -145,7 +145,7 @@ fn fields(
     let incoming = record.incoming.map(image).transpose()?;
     let local = record.local.and_then(|index| session.rows_read.get(index as usize)).cloned();
     let local = local.unwrap_or_default();
-    let counts = !is_relayed_answer(record, &session.shapes.proved(&table.name).table);
+    let counts = !is_relayed_compensation(record, &session.shapes.verified(&table.name).table);
     let has_lost = counts && record.has_lost(local.json.is_some(), local.as_incoming);
     // In a one-way channel, only the source inserts.
     let both_inserted = session.options.by_version && local.json.is_some() && record.both_inserted();
@@ -171,7 +171,7 @@ fn fields(
     if is_contest && is_unread && session.options.decides {
         return Err(too_long(session, record));
     }
-    let kept = match is_contest {
+    let stored = match is_contest {
         true => LosingRow::new(
             session,
             (table, &image(record.image)?),
@@ -184,9 +184,9 @@ fn fields(
         false => None,
     };
     // What cannot be written as SQL cannot be written again later.
-    let ruling = if kept.is_some() { Ruling::Open } else { Ruling::Abandoned };
+    let ruling = if stored.is_some() { Ruling::Open } else { Ruling::Abandoned };
     let ruling = (is_contest && session.options.decides).then_some(ruling.as_str());
-    let (row_key, loser) = kept.map_or((None, None), |kept| (Some(kept.row_key), kept.loser));
+    let (row_key, loser) = stored.map_or((None, None), |stored| (Some(stored.row_key), stored.loser));
     let incoming = incoming.map(|values| json::object(table, &values, moments));
     note_eviction(session, record, incoming.as_deref(), local.json.as_deref());
     Ok([
@@ -228,7 +228,7 @@ fn note_eviction(
     };
     let Some(shown) = shown.filter(|_| session.options.by_version) else { return };
     let table = &record.delivery.tables[usize::from(record.table)].name;
-    let evicted = EvictedRow::of(&session.shapes.proved(table).table, shown);
+    let evicted = EvictedRow::of(&session.shapes.verified(table).table, shown);
     session.losses.evicted.entry(table.clone()).or_default().extend(evicted);
 }
 
@@ -249,24 +249,25 @@ impl LosingRow {
         verdict: Verdict,
         local: &RowRead,
     ) -> Option<LosingRow> {
-        let target = &session.shapes.proved(&table.name).table;
-        let columns = KeptColumns::of(target, &session.options.history.lineage(&table.name));
+        let target = &session.shapes.verified(&table.name).table;
+        let columns = StoredColumns::of(target, &session.options.history.lineage(&table.name));
         let formats = session.options.upgrade.formats();
         let loser = match verdict {
             Verdict::LocalWon => incoming
-                .map(|values| exact::kept_of_values(table, values, target, columns, formats))
+                .map(|values| row_literals::stored_of_values(table, values, target, columns, formats))
                 .transpose()
                 .ok()?,
             _ if local.json.is_some() && local.exact.is_none() => return None,
-            _ => local.exact.as_deref().map(|literals| exact::kept(literals, &columns, formats)),
+            _ => local.exact.as_deref().map(|literals| row_literals::stored(literals, &columns, formats)),
         };
-        let is_long = loser.as_ref().is_some_and(|text| text.len() > 2 * find::KEPT_BYTES_MAX);
+        let is_long = loser.as_ref().is_some_and(|text| text.len() > 2 * find::SAVED_ROW_BYTES_MAX);
         let key = LosingRow::key_only(session, table, key_row)?;
         (session.options.decides || !is_long).then_some(LosingRow { loser, ..key })
     }
 
     fn key_only(session: &TargetSession, table: &TableVersion, key_row: &[Value<'_>]) -> Option<LosingRow> {
-        let row_key = exact::key_of(table, key_row, &session.shapes.proved(&table.name).table).ok()?;
+        let row_key =
+            row_literals::key_of(table, key_row, &session.shapes.verified(&table.name).table).ok()?;
         Some(LosingRow { row_key: serde_json::to_string(&row_key).expect("texts are JSON"), loser: None })
     }
 }
@@ -283,9 +284,9 @@ pub(super) async fn trim(session: &mut TargetSession) {
     let oldest = format!(
         "DELETE FROM weft.conflict WHERE verdict NOT IN (?, ?) AND NOT (ruling <=> ?) AND id + ? <= {NEWEST} ORDER BY id LIMIT ?"
     );
-    let kept = if merges { LOSSES_KEPT_TIMES * max } else { max };
+    let stored = if merges { LOSSES_KEPT_TIMES * max } else { max };
     let mut result =
-        session.conn.exec_drop(oldest, (SKIPPED, REWOUND, Ruling::Open.as_str(), kept, TRIM_ROWS)).await;
+        session.conn.exec_drop(oldest, (SKIPPED, REWOUND, Ruling::Open.as_str(), stored, TRIM_ROWS)).await;
     // A frequently written row is merged constantly, and those records must not push out the records of lost
     // writes.
     if merges && result.is_ok() {

@@ -3,15 +3,15 @@
 
 use std::collections::HashMap;
 
-use weft_core::key_hash::KeyHash;
-use weft_core::sink::merge::Credit;
-use weft_core::stop::StopCode;
-use weft_core::time::Micros;
+use weft_core::apply::applier::merge::Credit;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::stop::StopCode;
+use weft_core::common::time::Micros;
 
 use super::TargetSession;
 use crate::apply::errors::StepFailure;
 use crate::apply::sql::{KEYS_MAX, text_literal};
-use crate::ask::Ask;
+use crate::checked_query::CheckedQuery;
 
 /// A session trims credits that were never settled after writing this many new ones.
 const TRIM_EVERY: usize = 500;

@@ -3,29 +3,29 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use weft_core::binlog::value::Value;
-use weft_core::catalog::TableVersion;
-use weft_core::catalog::index::IndexPart;
-use weft_core::ddl::column_history::keeps_former_key;
-use weft_core::key::exact::{KeysDiffer, keys_meet};
-use weft_core::key::prefix::truncate;
-use weft_core::key::rivals::rival_parts;
-use weft_core::sink::fit::ColumnFit;
-use weft_core::sink::step::{Found, LockBy, LockRow, ReadRow, RowSeen};
-use weft_core::stop::StopCode;
-use weft_core::tables::TableName;
+use weft_core::apply::applier::fit::ColumnFit;
+use weft_core::apply::applier::step::{Found, LockBy, LockRow, ReadRow, RowSeen};
+use weft_core::capture::binlog::value::Value;
+use weft_core::capture::ddl::column_history::keeps_former_key;
+use weft_core::capture::key::exact::{KeysDiffer, check_keys_match};
+use weft_core::capture::key::prefix::truncate;
+use weft_core::capture::key::rivals::rival_parts;
+use weft_core::common::catalog::TableVersion;
+use weft_core::common::catalog::index::IndexPart;
+use weft_core::common::stop::StopCode;
+use weft_core::common::tables::TableName;
 
-use super::{TargetSession, alike, held, holder};
+use super::{TargetSession, compare_rows, merge_rows, unique_holder};
 use crate::apply::errors::StepFailure;
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KEYS_MAX, KeyColumn};
 use crate::apply::values::{decode, key_literal, literal, row_number};
-use crate::apply::{TargetOptions, exact, json, mapping};
+use crate::apply::{TargetOptions, json, mapping, row_literals};
 use crate::key_match::{KeyMatch, values_max};
 
 /// A row whose JSON is longer than this many bytes is saved only for a conflict rule, and not for an operator
 /// to restore. Recording it twice could exceed the server's packet limit.
-pub(super) const KEPT_BYTES_MAX: usize = 1 << 20;
+pub(super) const SAVED_ROW_BYTES_MAX: usize = 1 << 20;
 
 /// Identifies the requests that can share one statement: those for the same table and columns.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,18 +49,19 @@ pub(super) async fn lock(session: &mut TargetSession, rows: &[LockRow]) -> Resul
         let keys = converted(&session.options, &asked, keys, rows, &shape)?;
         if session.options.by_version && !asked.by_unique {
             let of_key = keys.values().flatten().map(|request| &rows[*request]);
-            hashes_meet(&session.options, of_key, &shape)?;
+            require_same_key_hashes(&session.options, of_key, &shape)?;
         }
         let as_found = as_found(session, keys.values().flatten().map(|request| &rows[*request]), &shape);
         for (literals, requests) in chunks(&keys, &key) {
             if asked.by_unique {
                 let wanted: Vec<&LockRow> = requests.iter().map(|requests| &rows[requests[0]]).collect();
-                for (number, holder) in holder::read(session, &wanted, &shape, &key, &literals).await? {
+                for (number, holder) in unique_holder::read(session, &wanted, &shape, &key, &literals).await?
+                {
                     requests[number].iter().for_each(|request| found[*request] = holder.clone());
                 }
             } else if requests.iter().any(|requests| rows[requests[0]].by == LockBy::Reading) {
                 let wanted: Vec<&LockRow> = requests.iter().map(|requests| &rows[requests[0]]).collect();
-                for (number, held) in held::lock(session, &shape, &key, literals, &wanted).await? {
+                for (number, held) in merge_rows::lock(session, &shape, &key, literals, &wanted).await? {
                     let (last, others) = requests[number].split_last().expect("a key is asked for");
                     found[*last] = held.map_or_else(|| as_found.clone(), Found::Row);
                     others.iter().for_each(|request| found[*request] = found[*last].clone());
@@ -100,7 +101,7 @@ pub(super) async fn listed_keys(
 pub(super) struct RowRead {
     /// The row as a JSON object of strings, or `None` if it does not exist.
     pub json: Option<String>,
-    /// The row as a JSON object of SQL literals. `None` if it does not exist, or exceeds [`KEPT_BYTES_MAX`]
+    /// The row as a JSON object of SQL literals. `None` if it does not exist, or exceeds [`SAVED_ROW_BYTES_MAX`]
     /// or a packet.
     pub exact: Option<String>,
     /// The row equals the request's before-image.
@@ -127,10 +128,10 @@ pub(super) async fn read(session: &mut TargetSession, rows: &[ReadRow]) -> Resul
         let shape = session.shape(&asked.table).await?;
         let key = key_columns(session, &asked, &shape)?;
         let keys = converted(&session.options, &asked, keys, &to_find, &shape)?;
-        let (json, exact) = (json::expression(&shape), exact::expression(&shape));
+        let (json, exact) = (json::expression(&shape), row_literals::expression(&shape));
         let what = match session.options.decides {
             true => format!("k.i,{json},{exact}"),
-            false => format!("k.i,{json},IF(LENGTH({json})<={KEPT_BYTES_MAX},{exact},NULL)"),
+            false => format!("k.i,{json},IF(LENGTH({json})<={SAVED_ROW_BYTES_MAX},{exact},NULL)"),
         };
         for (literals, requests) in chunks(&keys, &key) {
             let statement = sql::select(session.dialect, &what, &asked.table, &key, &literals);
@@ -146,12 +147,12 @@ pub(super) async fn read(session: &mut TargetSession, rows: &[ReadRow]) -> Resul
                 requests[number].iter().for_each(|request| read[*request] = found.clone());
             }
             let listed = (&*shape, &key[..], &literals[..], &requests[..]);
-            for number in alike::rows(session, listed, rows, |row| row.before).await? {
+            for number in compare_rows::rows(session, listed, rows, |row| row.before).await? {
                 let compared = requests[number].iter().filter(|request| rows[**request].before.is_some());
                 compared.for_each(|request| read[*request].as_before = true);
             }
             if session.options.alert_losses.chooses(&asked.table) {
-                for number in alike::rows(session, listed, rows, |row| Some(row.row.image)).await? {
+                for number in compare_rows::rows(session, listed, rows, |row| Some(row.row.image)).await? {
                     read[requests[number][0]].as_incoming = true;
                 }
             }
@@ -162,7 +163,7 @@ pub(super) async fn read(session: &mut TargetSession, rows: &[ReadRow]) -> Resul
 
 /// Checks that keys hash alike at the source and the target. Otherwise a row's versions would not be found,
 /// and its conflicts would be decided without them.
-fn hashes_meet<'a>(
+fn require_same_key_hashes<'a>(
     options: &TargetOptions,
     rows: impl Iterator<Item = &'a LockRow>,
     shape: &Shape,
@@ -177,7 +178,7 @@ fn hashes_meet<'a>(
         if keeps_former_key(table) {
             continue;
         }
-        keys_meet(table, &shape.table).map_err(|cause| match cause {
+        check_keys_match(table, &shape.table).map_err(|cause| match cause {
             KeysDiffer::Columns => mapping::another_key(options, table, shape),
             KeysDiffer::Type { .. } | KeysDiffer::Collation { .. } => {
                 let reason = StopCode::KeyDiffers.because(format!(
@@ -185,7 +186,7 @@ fn hashes_meet<'a>(
                      server to match the source. Weft then continues automatically. {}",
                     table.name,
                     options.place(),
-                    mapping::KEY_OF_ITS_TIME
+                    mapping::KEY_CHANGE_ADVICE
                 ));
                 StepFailure::does_not_fit(reason.about([&table.name]))
             }
@@ -248,7 +249,7 @@ fn group(session: &TargetSession, rows: &[LockRow]) -> Result<BTreeMap<KeyQuery,
         let (parts, by_unique) = match row.by {
             LockBy::PrimaryKey | LockBy::Reading => (IndexPart::whole(&table.primary_key), false),
             LockBy::UniqueKey(index) => {
-                match rival_parts(table, index, &session.shapes.proved(&table.name).table) {
+                match rival_parts(table, index, &session.shapes.verified(&table.name).table) {
                     Some(parts) => (parts, true),
                     None => continue,
                 }

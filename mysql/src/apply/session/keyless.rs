@@ -5,16 +5,16 @@
 
 use std::sync::Arc;
 
-use weft_core::catalog::sql_type::SqlType;
-use weft_core::sink::step::{Outcome, RowWrite, WriteOp};
-use weft_core::stop::StopCode;
-use weft_core::tables::{TableName, quote};
-use weft_core::time::Micros;
-use weft_core::transaction::Span;
-use weft_core::unverified::DoubtCause;
+use weft_core::apply::applier::step::{Outcome, RowWrite, WriteOp};
+use weft_core::common::catalog::sql_type::SqlType;
+use weft_core::common::stop::StopCode;
+use weft_core::common::tables::{TableName, quote};
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::Span;
+use weft_core::common::unverified::DoubtCause;
 
 use super::row_group::RowGroup;
-use super::{TargetSession, clock, doubts, row_events};
+use super::{TargetSession, clock, row_events, unverified_marks};
 use crate::apply::errors::StepFailure;
 use crate::apply::json::has_no_text;
 use crate::apply::mapping::Mapping;
@@ -51,7 +51,7 @@ pub(super) async fn change(
         is_any_missing |= !is_replayed && !by_sql(session, (run, shape, &mapping), (row, time)).await?;
     }
     if is_any_missing {
-        doubts::mark(session, DoubtCause::RowNotFound, &run.table.name).await
+        unverified_marks::mark(session, DoubtCause::RowNotFound, &run.table.name).await
     } else {
         Ok(())
     }
@@ -64,7 +64,7 @@ async fn replay(
     run: &RowGroup<'_>,
     rows: &[RowWrite],
 ) -> Result<bool, StepFailure> {
-    session.ahead.savepoint(SAVEPOINT, session.dialect.flavour());
+    session.deferred.savepoint(SAVEPOINT, session.dialect.flavour());
     let some = [RowGroup { table: Arc::clone(&run.table), rows, ..*run }];
     match row_events::replay(session, &some).await {
         Err(StepFailure::DuplicateKey) if rows.len() == 1 => Err(StepFailure::DuplicateKey),
@@ -100,7 +100,7 @@ async fn by_sql(
         return affects_rows(session, &clock::at(time, delete), &doing).await;
     };
     let (literals, dropped) = mapping.row(&after)?;
-    session.unsettled.values_dropped += dropped;
+    session.pending_work.values_dropped += dropped;
     let update =
         format!("UPDATE {} SET {} {one_row}", table.quoted(), sql::assignments(&mapping.columns, &literals));
     let is_found = affects_rows(session, &clock::at(time, update), &doing).await?;
@@ -138,7 +138,7 @@ fn equals(shape: &Shape, name: &str, literal: &str) -> String {
     }
 }
 
-/// See [`weft_core::sink::step::Step::DeleteSome`].
+/// See [`weft_core::apply::applier::step::Step::DeleteSome`].
 pub(super) async fn delete_some(
     session: &mut TargetSession,
     table: &TableName,

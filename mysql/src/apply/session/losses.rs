@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use weft_actors::metrics;
-use weft_core::tables::TableName;
+use weft_core::common::tables::TableName;
 
 use super::orphans::EvictedRow;
 use crate::apply::TargetOptions;

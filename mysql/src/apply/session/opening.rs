@@ -3,22 +3,22 @@
 
 use std::sync::Arc;
 
-use weft_actors::board::Board;
 use weft_actors::ports::TargetError;
-use weft_core::channel::order::OrderedTables;
-use weft_core::mark::Epoch;
+use weft_actors::shared_cell::SharedCell;
+use weft_core::capture::mark::Epoch;
+use weft_core::transport::channel::ordered_tables::OrderedTables;
 
-use super::doubts::SessionDoubts;
-use super::kept::Unsettled;
+use super::compensating_writes::PendingWork;
 use super::orphans::OrphanSearch;
+use super::prefix_search::{HolderScans, HolderSearch};
 use super::row_events::Replayer;
-use super::search::{HolderScans, HolderSearch};
-use super::{TargetSession, cascade, credits, held, losses, names};
-use crate::apply::ahead::Ahead;
-use crate::apply::cascade_keys::KnownCascades;
-use crate::apply::shape::{KnownShapes, Shapes};
-use crate::apply::{OurConnections, TargetOptions, lock, recover, working};
-use crate::ask::Ask;
+use super::unverified_marks::SessionDoubts;
+use super::{TargetSession, cascade, column_names, credits, losses, merge_rows};
+use crate::apply::cascade_keys::CascadeKeyCache;
+use crate::apply::deferred::DeferredStatements;
+use crate::apply::shape::{SessionShapes, ShapeCache};
+use crate::apply::{OurConnections, TargetOptions, owner_locks, recover, watchdog};
+use crate::checked_query::CheckedQuery;
 use crate::conn::Conn;
 
 /// The shard for which a session writes, and the recovery that it belongs to.
@@ -35,30 +35,30 @@ pub(in crate::apply) struct Owner {
 pub(in crate::apply) async fn open(
     options: Arc<TargetOptions>,
     ours: OurConnections,
-    (known, cascades): (Arc<KnownShapes>, KnownCascades),
-    ordered: Board<OrderedTables>,
+    (known, cascades): (Arc<ShapeCache>, CascadeKeyCache),
+    ordered: SharedCell<OrderedTables>,
     scans: HolderScans,
     owner: Owner,
 ) -> Result<TargetSession, TargetError> {
     let Owner { shard, epoch, server_id } = owner;
-    let mut conn = options.connect_marking().await?;
+    let mut conn = options.connect_for_marks().await?;
     let id = u64::from(conn.id());
     // The id is registered before the session takes the lock, so that it is never mistaken for another
     // owner's.
-    lock::lock_ids(&ours).insert(id);
-    let ready = working::answered(&options, id, prepare(&mut conn, &options, owner)).await;
-    let ServerLimits { packet_bytes, undoes_all, replayer } = match ready {
+    owner_locks::lock_ids(&ours).insert(id);
+    let ready = watchdog::while_active(&options, id, prepare(&mut conn, &options, owner)).await;
+    let ServerLimits { packet_bytes, rollback_on_timeout, replayer } = match ready {
         Ok(ready) => ready,
         Err(error) => {
-            lock::lock_ids(&ours).remove(&id);
+            owner_locks::lock_ids(&ours).remove(&id);
             return Err(error);
         }
     };
-    let shapes = Shapes::new(known, &options, conn.dialect().flavour());
+    let shapes = SessionShapes::new(known, &options, conn.dialect().flavour());
     Ok(TargetSession {
         dialect: conn.dialect(),
         conn,
-        ahead: Ahead::within(packet_bytes),
+        deferred: DeferredStatements::within(packet_bytes),
         replayer,
         packet_bytes,
         options,
@@ -69,20 +69,20 @@ pub(in crate::apply) async fn open(
         cascades,
         child_layouts: cascade::ChildLayouts::default(),
         ordered,
-        names: names::KnownNames::default(),
+        names: column_names::ColumnNameCache::default(),
         rows_read: Vec::new(),
-        unsettled: Unsettled::default(),
+        pending_work: PendingWork::default(),
         conflicts_written: 0,
         losses: losses::Losses::default(),
         orphans: OrphanSearch::default(),
         holder_search: HolderSearch::new(scans),
-        held: held::HeldTables::default(),
+        held: merge_rows::MergeLayouts::default(),
         credits: credits::CreditsWritten::default(),
         doubts: SessionDoubts::default(),
         server_id,
         lost: false,
         may_set_time: None,
-        undoes_all,
+        rollback_on_timeout,
     })
 }
 
@@ -90,7 +90,7 @@ pub(in crate::apply) async fn open(
 struct ServerLimits {
     /// The maximum size of a statement.
     packet_bytes: usize,
-    undoes_all: bool,
+    rollback_on_timeout: bool,
     /// What may be replayed.
     replayer: Replayer,
 }
@@ -105,7 +105,7 @@ async fn prepare(
     // If the address now leads to another server, the results of the recovery do not apply.
     let asked = "SELECT @@global.server_id, @@global.innodb_rollback_on_timeout";
     let answers: Option<(u32, bool)> = conn.query_first(asked).await.map_err(failed)?;
-    let Some((_, undoes_all)) = answers.filter(|(answers, _)| *answers == server_id) else {
+    let Some((_, rollback_on_timeout)) = answers.filter(|(answers, _)| *answers == server_id) else {
         return Err(TargetError::Unreachable(format!(
             "the server at {} has changed since the direction started",
             options.place()
@@ -114,7 +114,7 @@ async fn prepare(
     conn.query_drop("SET SESSION innodb_lock_wait_timeout = 5, lock_wait_timeout = 5; USE weft")
         .await
         .map_err(failed)?;
-    lock::take(conn, options, shard).await?;
+    owner_locks::take(conn, options, shard).await?;
     let stored: Option<u64> = conn
         .exec_first(
             "SELECT epoch FROM weft.mark WHERE channel = ? AND source = ? AND shard = ?",
@@ -137,8 +137,8 @@ async fn prepare(
     let packet_bytes = packet_bytes.parse().unwrap_or(1024);
     recover::refuse_without_rows(options, &sql_log_bin, &format)?;
     if options.sql_only || !conn.replays_faithfully().await.map_err(failed)? {
-        return Ok(ServerLimits { packet_bytes, undoes_all, replayer: Replayer::none() });
+        return Ok(ServerLimits { packet_bytes, rollback_on_timeout, replayer: Replayer::none() });
     }
     let replayer = Replayer::open(conn, packet_bytes).await.map_err(failed)?;
-    Ok(ServerLimits { packet_bytes, undoes_all, replayer })
+    Ok(ServerLimits { packet_bytes, rollback_on_timeout, replayer })
 }

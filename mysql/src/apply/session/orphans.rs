@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 
 use mysql_async::Error;
 use weft_actors::metrics;
-use weft_core::catalog::{TableVersion, is_same_column};
-use weft_core::filter::referee::Row;
-use weft_core::tables::{TableName, quote};
+use weft_core::common::catalog::{TableVersion, is_same_column};
+use weft_core::common::tables::{TableName, quote};
+use weft_core::transport::filter::resolver::Row;
 
 use crate::apply::{TargetOptions, json};
-use crate::ask::Ask;
+use crate::checked_query::CheckedQuery;
 use crate::conn::Conn;
 use crate::definition::{Aspect, Definitions, Reference, Scope};
 

@@ -7,20 +7,20 @@
 use std::sync::Arc;
 
 use mysql_async::Error;
-use weft_core::binlog::format::Format;
-use weft_core::binlog::key_image::KeyImage;
-use weft_core::binlog::rows::RowsKind;
-use weft_core::binlog::write::{ReplayBuilder, binlog_statement, mariadb_format, mysql_format};
-use weft_core::cascade::ChildWrite;
-use weft_core::cursor::Malformed;
-use weft_core::flavour::Flavour;
-use weft_core::sink::step::{RowWrite, WriteOp};
-use weft_core::stop::StopCode;
+use weft_core::apply::applier::step::{RowWrite, WriteOp};
+use weft_core::capture::binlog::format::Format;
+use weft_core::capture::binlog::key_image::KeyImage;
+use weft_core::capture::binlog::rows::RowsKind;
+use weft_core::capture::binlog::write::{ReplayBuilder, binlog_statement, mariadb_format, mysql_format};
+use weft_core::common::byte_cursor::Malformed;
+use weft_core::common::flavour::Flavour;
+use weft_core::common::stop::StopCode;
+use weft_core::transport::cascade::ChildWrite;
 
 use super::TargetSession;
 use super::row_group::RowGroup;
 use crate::apply::errors::StepFailure;
-use crate::ask::Ask;
+use crate::checked_query::CheckedQuery;
 use crate::conn::Conn;
 use crate::dialect::Dialect;
 
@@ -71,7 +71,7 @@ impl Replayer {
             // not replay either.
             Flavour::MariaDb => {
                 allowed(conn, "SET SESSION binlog_annotate_row_events = OFF").await?
-                    && has_replay_right(conn).await?
+                    && has_replay_privilege(conn).await?
             }
             Flavour::MySql => {
                 let format = binlog_statement(&mysql_format());
@@ -123,7 +123,7 @@ impl Replayer {
 
 /// Tests the privilege with an empty `BINLOG` statement. MariaDB checks privileges before it parses the
 /// events.
-async fn has_replay_right(conn: &mut Conn) -> Result<bool, Error> {
+async fn has_replay_privilege(conn: &mut Conn) -> Result<bool, Error> {
     /// ER_SPECIFIC_ACCESS_DENIED_ERROR.
     const DENIED: u16 = 1227;
     match conn.query_drop("BINLOG ''").await {
@@ -159,13 +159,13 @@ pub(super) async fn replay(session: &mut TargetSession, runs: &[RowGroup<'_>]) -
     let mut statements = Statements { place: session.options.place(), runs, row: 0, builder };
     let mut next = statements.next()?;
     while let Some(statement) = next {
-        session.ahead.replay(statement.len());
+        session.deferred.replay(statement.len());
         // A `BINLOG` statement must be the last in its request, because the server replies as if nothing
         // followed it.
         let run = session.ask(&statement, &doing);
         // The next statement is built while the server runs this one.
         let (result, following) = tokio::join!(biased; run, async { statements.next() });
-        session.ahead.replayed();
+        session.deferred.replayed();
         result.map_err(|failure| failure.about(runs.iter().map(|run| &run.table.name)))?;
         next = following?;
         statements.builder.give_back(statement);
@@ -193,9 +193,9 @@ pub(super) async fn replay_children(
     let added = builder.partial_rows(&map, places, write.rows().map(|row| (row.before, row.after)));
     added.expect("the map was read when it was made");
     for statement in builder.statements() {
-        session.ahead.replay(statement.len());
+        session.deferred.replay(statement.len());
         let result = session.ask(&statement, &doing).await;
-        session.ahead.replayed();
+        session.deferred.replayed();
         result?;
     }
     Ok(())

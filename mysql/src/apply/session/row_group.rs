@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use weft_core::catalog::TableVersion;
-use weft_core::sink::step::RowWrite;
+use weft_core::apply::applier::step::RowWrite;
+use weft_core::common::catalog::TableVersion;
 
 /// Consecutive rows with the same table version and the same kind of write.
 pub(super) struct RowGroup<'a> {

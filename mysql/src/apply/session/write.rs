@@ -3,21 +3,23 @@
 
 use std::sync::Arc;
 
-use weft_core::catalog::TableVersion;
-use weft_core::sink::compensation::StepWrites;
-use weft_core::sink::step::{RowWrite, WriteOp};
-use weft_core::stop::Stop;
-use weft_core::tables::quote;
-use weft_core::time::Micros;
+use weft_core::apply::applier::compensation::StepWrites;
+use weft_core::apply::applier::step::{RowWrite, WriteOp};
+use weft_core::common::catalog::TableVersion;
+use weft_core::common::stop::Stop;
+use weft_core::common::tables::quote;
+use weft_core::common::time::Micros;
 
-use super::moved::MovedValues;
+use super::key_change::MovedValues;
 use super::row_group::RowGroup;
-use super::{TargetSession, clock, doubts, holder, kept, keyless, row_events};
+use super::{
+    TargetSession, clock, compensating_writes, keyless, row_events, unique_holder, unverified_marks,
+};
 use crate::apply::errors::StepFailure;
 use crate::apply::mapping::Mapping;
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KEYS_MAX};
-use crate::apply::{lenient, values};
+use crate::apply::{non_strict, values};
 use crate::dialect::Dialect;
 
 /// Bytes of one statement of the SQL path, about.
@@ -46,7 +48,7 @@ pub(super) async fn write(session: &mut TargetSession, rows: &[RowWrite]) -> Res
         };
         let replays = by_image && session.takes_images(&rows[0].delivery.format, &run.table, &shape);
         if by_image && !replays {
-            doubts::mark_if_triggers_fire(session, &run).await?;
+            unverified_marks::mark_if_triggers_fire(session, &run).await?;
         }
         if run.table.is_keyless() && !matches!(rows[0].op, WriteOp::Insert { .. }) {
             row_events::replay(session, &std::mem::take(&mut replayed)).await?;
@@ -105,18 +107,18 @@ async fn by_sql(
     let mut mapping = Mapping::new(&options, table, shape, written)?;
     let source = session.replayer.source(&run.rows[0].delivery.format);
     mapping.leaves_generated_out = source.is_some_and(Dialect::leaves_generated_out);
-    let kept = kept::find(session, run, step, shape, &mapping).await?;
+    let preserved = compensating_writes::find(session, run, step, shape, &mapping).await?;
     moved.read(session, run, shape, &mapping).await?;
     let mut statements: Vec<Vec<String>> = Vec::new();
     let bytes_max = STATEMENT_BYTES.min(session.packet_bytes / 2);
     let (mut bytes, columns) = (0, mapping.all_columns());
     for (number, row) in run.rows.iter().enumerate() {
         let image = |span| values::decode(&options, table, row.delivery.transaction.bytes(span));
-        let kept = kept.get(&number).map_or(&[][..], Vec::as_slice);
+        let preserved = preserved.get(&number).map_or(&[][..], Vec::as_slice);
         let literals = match row.op {
             WriteOp::Insert { after } => {
                 let (mut values, dropped) = mapping.row(&image(after)?)?;
-                session.unsettled.values_dropped += dropped;
+                session.pending_work.values_dropped += dropped;
                 let filled = || mapping.filled.iter().map(|(_, literal)| literal.clone()).collect();
                 values.extend(moved.take(row).unwrap_or_else(filled));
                 values
@@ -128,12 +130,12 @@ async fn by_sql(
                 // The target may store the old value under another column name, so removing it is a change
                 // too.
                 mapping.leave_out(&before)?;
-                session.unsettled.values_dropped += dropped;
-                vec![match kept {
+                session.pending_work.values_dropped += dropped;
+                vec![match preserved {
                     // Replacing one value is enough, and the others stay.
                     [one, ..] => {
-                        session.unsettled.owe((row, std::slice::from_ref(one)), shape, &mapping, &key);
-                        kept::update_with_placeholder(one, shape, &mapping, &key, values)
+                        session.pending_work.owe((row, std::slice::from_ref(one)), shape, &mapping, &key);
+                        compensating_writes::update_with_placeholder(one, shape, &mapping, &key, values)
                     }
                     [] => {
                         // An `ON UPDATE CURRENT_TIMESTAMP` column would change only at this site, unless it
@@ -145,17 +147,17 @@ async fn by_sql(
             }
             WriteOp::Delete { before } => {
                 let key = mapping.key_literals(&image(before)?)?;
-                session.unsettled.owe((row, kept), shape, &mapping, &key);
+                session.pending_work.owe((row, preserved), shape, &mapping, &key);
                 key
             }
             WriteOp::DeleteHolder { image: span, unique } => {
-                vec![holder::delete(session, (&**table, shape), &mapping, unique, &image(span)?)?]
+                vec![unique_holder::delete(session, (&**table, shape), &mapping, unique, &image(span)?)?]
             }
         };
         // The estimate includes parentheses, commas and row numbers.
         let row_bytes = literals.iter().map(|literal| literal.len() + 1).sum::<usize>() + 16;
         let has_other_columns = statements.last().is_some_and(|last| last.len() != literals.len());
-        let goes_alone = literals.iter().any(|literal| lenient::is_needed(literal));
+        let goes_alone = literals.iter().any(|literal| non_strict::is_needed(literal));
         if bytes + row_bytes > bytes_max || statements.len() >= KEYS_MAX || has_other_columns || goes_alone {
             run_checked(session, (run, time), &mapping, &std::mem::take(&mut statements), number).await?;
             bytes = 0;
@@ -215,13 +217,13 @@ async fn run_literals(
     };
     let text = Vec::from_iter(statements.into_iter().map(|statement| clock::at(time, statement))).join(";");
     let doing = format!("writing {table}");
-    let answers =
+    let results =
         session.write_rows(&text, &doing).await.map_err(|failure| match run.rows[0].delivery.merged {
-            true => failure.of_merged_row(&session.shapes.proved(table).table),
+            true => failure.of_merged_row(&session.shapes.verified(table).table),
             false => failure,
         })?;
     // An update counts the rows it found, changed or not.
-    if answers.iter().any(|(found, _)| *found != each) {
+    if results.iter().any(|(found, _)| *found != each) {
         return Err(StepFailure::MissingRow);
     }
     Ok(())

@@ -4,20 +4,20 @@ use std::collections::{BTreeMap, HashMap};
 use std::mem::take;
 
 use weft_actors::ports::ColumnFacts;
-use weft_core::catalog::{Column, TableVersion};
-use weft_core::tables::TableName;
+use weft_core::common::catalog::{Column, TableVersion};
+use weft_core::common::tables::TableName;
 
 use super::Shape;
-use crate::collation::KnownCollations;
+use crate::collation::CollationCache;
 use crate::conn::Conn;
+use crate::definition::binlog_layout::{self, LoggedTable};
 use crate::definition::create_table::DefinitionDigest;
-use crate::definition::logged::{self, LoggedTable};
 use crate::definition::transactional_engines;
 
 /// The shapes of locked tables, in any order, each found by its definition.
 pub(super) async fn read(
     conn: &mut Conn,
-    collations: &KnownCollations,
+    collations: &CollationCache,
     tables: &HashMap<DefinitionDigest, &TableName>,
 ) -> Result<Vec<Shape>, mysql_async::Error> {
     let mut schemas: BTreeMap<&str, Vec<(&TableName, DefinitionDigest)>> = BTreeMap::new();
@@ -28,7 +28,7 @@ pub(super) async fn read(
     let engines = transactional_engines(conn).await?;
     for (schema, tables) in schemas {
         let names: Vec<&str> = tables.iter().map(|(table, _)| table.table.as_str()).collect();
-        let read = logged::read(conn, collations, schema, &names).await?;
+        let read = binlog_layout::read(conn, collations, schema, &names).await?;
         let shape = |((table, definition), read)| shape(table, definition, read, &engines);
         shapes.extend(tables.into_iter().zip(read).map(shape));
     }
@@ -41,7 +41,7 @@ pub(in crate::apply) async fn present_table(
     table: &TableName,
 ) -> Result<Option<TableVersion>, mysql_async::Error> {
     let read =
-        logged::read(conn, &KnownCollations::default(), &table.schema, &[table.table.as_str()]).await?;
+        binlog_layout::read(conn, &CollationCache::default(), &table.schema, &[table.table.as_str()]).await?;
     Ok(read.into_iter().find(|read| !read.columns.is_empty()).map(|mut read| take_version(table, &mut read)))
 }
 
@@ -66,7 +66,7 @@ fn shape(
     Shape {
         table,
         collations: read.collations,
-        follow_clock: read.follow_clock,
+        on_update_columns: read.on_update_columns,
         key_index: read.key_index,
         is_transactional,
         definition,

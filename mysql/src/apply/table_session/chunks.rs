@@ -2,20 +2,20 @@
 
 use weft_actors::node::fill::{ChunkQuery, CopyError};
 use weft_actors::ports::TargetError;
-use weft_core::binlog::image::{ENUM, SET, real_type};
-use weft_core::binlog::pack;
-use weft_core::binlog::rows::RowsKind;
-use weft_core::catalog::Column;
-use weft_core::copy::chunk::{ChunkRows, KeyCursor};
-use weft_core::key::exact::primary_with_prefix;
-use weft_core::scn::LogPosition;
-use weft_core::tables::{TableName, quote};
+use weft_core::apply::copy::chunk::{ChunkRows, KeyCursor};
+use weft_core::capture::binlog::image::{ENUM, SET, real_type};
+use weft_core::capture::binlog::pack;
+use weft_core::capture::binlog::rows::RowsKind;
+use weft_core::capture::key::exact::primary_with_prefix;
+use weft_core::common::catalog::Column;
+use weft_core::common::scn::LogPosition;
+use weft_core::common::tables::{TableName, quote};
 
 use super::TableSession;
 use crate::apply::errors::StepFailure;
-use crate::apply::packed::PackedTable;
+use crate::apply::row_packer::PackedTable;
 use crate::apply::values::printed_values;
-use crate::ask::row_by_row;
+use crate::checked_query::row_by_row;
 use crate::dialect::TAKES_WRITES;
 use crate::key_match::after_key;
 
@@ -38,7 +38,7 @@ impl TableSession {
             Err(failure) => return Err(self.cannot_read(&query.table, failure).await),
         };
         if is_cut {
-            self.abandon_answer().await?;
+            self.abandon_result().await?;
         }
         self.run("ROLLBACK").await?;
         Ok((rows, self.position().await?))

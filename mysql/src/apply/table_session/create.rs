@@ -2,15 +2,15 @@
 //! because the target's own replicas need them too.
 
 use weft_actors::ports::TargetError;
-use weft_core::ddl::origin::OF_A_COPY;
-use weft_core::lines::plain;
-use weft_core::paste::sql_line;
-use weft_core::stop::StopCode;
-use weft_core::tables::{TableName, quote};
+use weft_core::capture::ddl::origin::OF_A_COPY;
+use weft_core::capture::quoting::sql_line;
+use weft_core::common::stop::StopCode;
+use weft_core::common::tables::{TableName, quote};
+use weft_core::common::terminal_text::plain;
 
 use super::{MISSING, TableSession, failed, is_among};
 use crate::apply::recover::refuse_read_only;
-use crate::ask::Ask;
+use crate::checked_query::CheckedQuery;
 use crate::connect::is_connection_lost;
 
 /// ER_TABLE_EXISTS_ERROR.

@@ -3,19 +3,19 @@
 
 use mysql_async::Row;
 use weft_actors::ports::TargetError;
-use weft_core::copy::defaults::InexactDefaults;
-use weft_core::copy::definition::PrintedTable;
-use weft_core::copy::job::{InspectedTable, Inspection};
-use weft_core::flavour::Flavour;
-use weft_core::tables::{NameCase, TableFilter, TableName, may_be_chosen};
-use weft_core::time::Micros;
+use weft_core::apply::copy::defaults::InexactDefaults;
+use weft_core::apply::copy::definition::PrintedTable;
+use weft_core::apply::copy::job::{InspectedTable, Inspection};
+use weft_core::common::flavour::Flavour;
+use weft_core::common::tables::{NameCase, TableFilter, TableName, may_be_chosen};
+use weft_core::common::time::Micros;
 
 use super::{MISSING, TableSession, failed, is_among};
 use crate::apply::errors::StepFailure;
-use crate::ask::Ask;
 use crate::cascades;
+use crate::checked_query::CheckedQuery;
 use crate::definition::{Aspect, Definitions, Scope};
-use crate::names::{SCHEMAS, name_case};
+use crate::table_name_case::{SCHEMAS, name_case};
 
 impl TableSession {
     /// Lists the tables that `chosen` selects and `without` does not.

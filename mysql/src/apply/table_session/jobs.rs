@@ -4,15 +4,15 @@
 //! loses its last commits also loses the record that they were copied.
 
 use weft_actors::ports::TargetError;
-use weft_core::copy::job::{StoredJob, StoredJobs, TableJob};
-use weft_core::filter::verdict::Verdict;
-use weft_core::instance::DirectionName;
-use weft_core::stop::StopCode;
-use weft_core::tables::{TableFilter, TableName, WEFT_SCHEMA};
+use weft_core::apply::copy::job::{StoredJob, StoredJobs, TableJob};
+use weft_core::common::instance::DirectionName;
+use weft_core::common::stop::StopCode;
+use weft_core::common::tables::{TableFilter, TableName, WEFT_SCHEMA};
+use weft_core::transport::filter::verdict::Verdict;
 
 use super::{MISSING, TableSession, failed, is_among};
 use crate::apply::recover::refuse_read_only;
-use crate::ask::Ask;
+use crate::checked_query::CheckedQuery;
 use crate::dialect::TAKES_WRITES;
 use crate::install::create_missing;
 use crate::schema::COPY;

@@ -2,10 +2,10 @@
 
 use futures::{FutureExt, TryFutureExt};
 use weft_actors::copier::ports::{CopySession, SessionFuture};
-use weft_core::copy::job::{StoredJob, StoredJobs, TableJob};
-use weft_core::instance::DirectionName;
-use weft_core::tables::{NameCase, TableFilter, TableName};
-use weft_core::time::Micros;
+use weft_core::apply::copy::job::{StoredJob, StoredJobs, TableJob};
+use weft_core::common::instance::DirectionName;
+use weft_core::common::tables::{NameCase, TableFilter, TableName};
+use weft_core::common::time::Micros;
 
 use super::TableSession;
 

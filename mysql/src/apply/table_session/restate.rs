@@ -1,4 +1,4 @@
-//! Restates rows for a [repair](weft_core::repair): writes their current values to the binlog again, so that
+//! Restates rows for a [repair](weft_core::apply::repair): writes their current values to the binlog again, so that
 //! they are replicated to the other sites.
 //!
 //! The table itself is not written, so no trigger fires. Each row is carried in a mark, which is inserted and
@@ -6,21 +6,21 @@
 
 use mysql_async::{Params, Row as SqlRow};
 use weft_actors::ports::TargetError;
-use weft_core::binlog::rows::RowsKind;
-use weft_core::key_hash::KeyHash;
-use weft_core::mark::{Carried, Mark};
-use weft_core::scn::Scn;
-use weft_core::stop::StopCode;
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
-use weft_core::verify::RowKey;
-use weft_core::version::Version;
+use weft_core::apply::verify::RowKey;
+use weft_core::capture::binlog::rows::RowsKind;
+use weft_core::capture::mark::{Carried, Mark};
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::StopCode;
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
+use weft_core::common::version::Version;
 
 use super::TableSession;
 use crate::apply::errors::StepFailure;
 use crate::apply::recover;
 use crate::apply::values::{printed_values, row_number};
-use crate::ask::Ask;
+use crate::checked_query::CheckedQuery;
 
 /// The channel name of these marks. No real channel can have it.
 const MARK_CHANNEL: &str = "/repair";

@@ -6,16 +6,16 @@
 use tokio::sync::mpsc;
 use weft_actors::node::fill::{ChunkQuery, CopyError};
 use weft_actors::ports::TargetError;
-use weft_core::binlog::rows::RowsKind;
-use weft_core::copy::chunk::{ChunkRows, KeyCursor};
-use weft_core::flavour::Flavour;
-use weft_core::scn::LogPosition;
-use weft_core::tables::TableName;
+use weft_core::apply::copy::chunk::{ChunkRows, KeyCursor};
+use weft_core::capture::binlog::rows::RowsKind;
+use weft_core::common::flavour::Flavour;
+use weft_core::common::scn::LogPosition;
+use weft_core::common::tables::TableName;
 
 use super::{TableSession, failed, is_among};
 use crate::apply::errors::StepFailure;
 use crate::apply::values::printed_values;
-use crate::ask::{Ask, row_by_row};
+use crate::checked_query::{CheckedQuery, row_by_row};
 
 const REPEATABLE_READ: &str = "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ";
 /// A table with no more rows can be locked row by row, which needs no privilege and never waits.
@@ -134,7 +134,7 @@ impl TableSession {
         let ended = self.send_parts(&query, &parts).await;
         if !matches!(ended, Ok(true)) {
             // The error changes nothing: the connection is closed next.
-            let _ = self.abandon_answer().await;
+            let _ = self.abandon_result().await;
         }
         if let Err(failure) = ended {
             let _ = parts.send(Err(TargetError::from(failure).into())).await;

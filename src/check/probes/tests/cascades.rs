@@ -1,6 +1,6 @@
 //! Cascading foreign keys that MariaDB does not log.
 
-use weft_core::cascade::{CascadeKey, ReferentialAction};
+use weft_core::transport::cascade::{CascadeKey, ReferentialAction};
 
 use super::*;
 

@@ -111,8 +111,14 @@ fn the_other_nodes_must_fit_the_first() {
         with(&mut facts, settings);
         let (channels, feeds) = (Vec::new(), Vec::new());
         let conflict_window = Duration::ZERO;
-        let subject =
-            Subject { facts: &facts, is_source: true, is_target: true, conflict_window, channels, feeds };
+        let subject = CheckedInstance {
+            facts: &facts,
+            is_source: true,
+            is_target: true,
+            conflict_window,
+            channels,
+            feeds,
+        };
         Vec::from_iter(cluster_peer(&subject, &[&first]).iter().map(|finding| finding.code))
     };
     assert_eq!(codes(&[]), [] as [&str; 0]);

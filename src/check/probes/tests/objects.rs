@@ -11,7 +11,7 @@ fn findings(tables: &str, change: impl FnOnce(&mut InstanceFacts)) -> Vec<Findin
     let deployment = Deployment::parse(Path::new("weft.toml"), &text).expect("it is valid");
     let mut facts = good("sh.main", 1);
     change(&mut facts);
-    let subject = Subject {
+    let subject = CheckedInstance {
         facts: &facts,
         is_source: true,
         is_target: true,

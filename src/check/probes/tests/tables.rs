@@ -65,7 +65,7 @@ fn a_column_that_decides_is_in_every_table_and_has_an_order() {
             auto_increment: false,
             generated: false,
         }));
-        let subject = Subject {
+        let subject = CheckedInstance {
             facts: &facts,
             is_source: true,
             is_target: true,
@@ -202,7 +202,7 @@ fn triggers_are_to_be_dropped_only_where_the_application_does_not_write() {
     let mut one_way = two_ways.clone();
     one_way.directions.truncate(1);
     for (channel, may_drop) in [(&two_ways, false), (&one_way, true)] {
-        let subject = Subject {
+        let subject = CheckedInstance {
             facts: &facts,
             is_source: !may_drop,
             is_target: true,

@@ -13,7 +13,7 @@ use crate::check::acceptance::{codes_of, downgrade_accepted};
 use crate::config::changes::{Changes, keep_accepted};
 use crate::config::edit::set_accepted;
 use crate::config::{ConfigProblem, Deployment, difference};
-use crate::node::configuration::findings::Examination;
+use crate::node::configuration::database_checks::DatabaseCheck;
 use crate::node::configuration::removal::refuse_site_without_nodes;
 use crate::node::configuration::review::Review;
 
@@ -55,8 +55,9 @@ impl ClusterSettings {
     ) -> Result<(Deployment, Applied), CommandError> {
         let new = &proposal.new;
         let reused = self.reused_names(new).await;
-        let examination = Examination { trial: &self.trial, heard: &self.heard, new, patience: CHECK_MAX };
-        let examined = examination.findings(&proposal.lines, !acceptance.codes.is_empty()).map(Ok);
+        let database_check =
+            DatabaseCheck { trial: &self.trial, heard: &self.heard, new, patience: CHECK_MAX };
+        let examined = database_check.findings(&proposal.lines, !acceptance.codes.is_empty()).map(Ok);
         let ((), mut findings) =
             tokio::try_join!(self.trial.of_all(new, &reused), examined).map_err(CommandError::Conflict)?;
         let review = Review::of(new, &proposal.changes, &findings, acceptance);

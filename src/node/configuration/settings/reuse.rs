@@ -13,8 +13,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
-use weft_core::instance::DirectionName;
-use weft_core::site::{Member, SiteCommand};
+use weft_core::cluster::site::{Member, SiteCommand};
+use weft_core::common::instance::DirectionName;
 use weft_mysql::conn::Conn;
 use weft_mysql::connect::{SessionRole, cause, connect};
 use weft_mysql::removed_channel::{clear_source, clear_target};
@@ -24,7 +24,7 @@ use super::ClusterSettings;
 use crate::admin::CommandError;
 use crate::check;
 use crate::config::{Deployment, Instance, ServerAccess};
-use crate::node::neighbours::heard::ALIVE_MAX;
+use crate::node::neighbours::reports::ALIVE_MAX;
 use crate::node::rpc::{NodeRequest, RequestKind};
 
 /// A node gives a request up before its caller does, so that no delete happens after the new channel has started.

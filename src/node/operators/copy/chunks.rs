@@ -10,22 +10,22 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 use weft_actors::binlog::args::ReplicatorArgs;
 use weft_actors::binlog::chunk::{captured_up_to, seal};
-use weft_actors::copier::book::CopyBook;
+use weft_actors::copier::job_list::CopyJobList;
 use weft_actors::copier::sites::{moved, other_release};
 use weft_actors::node::fill::{ChunkQuery, ChunkSource, CopyError};
-use weft_actors::node::post::Post;
-use weft_core::copy::chunk::Chunk;
-use weft_core::copy::moves::TableMoves;
-use weft_core::link::message::CALL_BYTES_MAX;
-use weft_core::scn::Scn;
-use weft_core::tables::{TableFilter, TableName};
+use weft_actors::node::instance_worker::InstanceWorker;
+use weft_core::apply::copy::chunk::Chunk;
+use weft_core::apply::copy::moves::TableMoves;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::{TableFilter, TableName};
+use weft_core::transport::link::message::CALL_BYTES_MAX;
 use weft_mysql::apply::table_session::TableSession;
 
-use super::answer::{SILENCE_MAX, not_captured, require_captured};
+use super::requests::{SILENCE_MAX, not_captured, require_captured};
 use super::snapshots::{OpenSnapshot, OpenSnapshots};
 use crate::copy::route::CopyRoute;
 use crate::node::operators::repair::ServingNodes;
-use crate::node::operators::restate::open;
+use crate::node::operators::repair_requests::open;
 use crate::node::peers::forward::HOPS_MAX;
 use crate::node::rpc::{NodeRequest, Payload, RequestKind};
 use crate::node::runtime::Runtime;
@@ -52,15 +52,15 @@ pub struct ChunkRequest {
 
 /// The reply to a [`ChunkRequest`]. It is encoded as a zero byte followed by the packed chunk, or as the
 /// error in JSON.
-pub struct ChunkAnswer(Result<Vec<u8>, CopyError>);
+pub struct ChunkReply(Result<Vec<u8>, CopyError>);
 
-impl Payload for ChunkAnswer {
+impl Payload for ChunkReply {
     fn encode(&self) -> Vec<u8> {
         self.0.as_ref().map_or_else(Payload::encode, |packed| [&[0], packed.as_slice()].concat())
     }
 
-    fn decode(bytes: &[u8]) -> Result<ChunkAnswer, String> {
-        Ok(ChunkAnswer(match bytes {
+    fn decode(bytes: &[u8]) -> Result<ChunkReply, String> {
+        Ok(ChunkReply(match bytes {
             [0, packed @ ..] => Ok(packed.to_vec()),
             error => Err(CopyError::decode(error)?),
         }))
@@ -70,7 +70,7 @@ impl Payload for ChunkAnswer {
 impl NodeRequest for ChunkRequest {
     const KIND: RequestKind = RequestKind::Chunks;
     const IS_SLOW: bool = true;
-    type Answer = ChunkAnswer;
+    type Answer = ChunkReply;
 }
 
 /// Reads chunks of the instances that this node serves, and forwards the requests for other instances.
@@ -105,8 +105,8 @@ impl ChunkReaders {
         }
     }
 
-    pub async fn answer(&self, request: ChunkRequest) -> ChunkAnswer {
-        ChunkAnswer(self.route(request).boxed().await)
+    pub async fn answer(&self, request: ChunkRequest) -> ChunkReply {
+        ChunkReply(self.route(request).boxed().await)
     }
 
     async fn route(&self, request: ChunkRequest) -> Result<Vec<u8>, CopyError> {
@@ -114,8 +114,8 @@ impl ChunkReaders {
         let (runtime, away) = (router.current.get(), |why: &str| {
             CopyError::Interrupted(format!("the rows of {instance} cannot be read: {why}"))
         });
-        if let Some(post) = runtime.served(&instance) {
-            return timeout(SILENCE_MAX, self.read(&runtime, post, request))
+        if let Some(worker) = runtime.served(&instance) {
+            return timeout(SILENCE_MAX, self.read(&runtime, worker, request))
                 .await
                 .map_err(|_| away("the database does not respond"))?;
         }
@@ -137,22 +137,23 @@ impl ChunkReaders {
     async fn read(
         &self,
         runtime: &Runtime,
-        post: &Post,
+        worker: &InstanceWorker,
         request: ChunkRequest,
     ) -> Result<Vec<u8>, CopyError> {
         let ChunkRequest { instance, channel, tables, query, followed_to, of_snapshot, .. } = request;
-        require_captured(runtime, post, &channel, &tables)?;
+        require_captured(runtime, worker, &channel, &tables)?;
         let mut routes = CopyRoute::all(&runtime.neighbours.deployment);
         let is_sent = routes.any(|route| route.direction.from == instance && route.carries(&query.table));
-        let capture = post.captured.as_ref().filter(|_| is_sent).ok_or(CopyError::Dropped)?;
+        let capture = worker.captured.as_ref().filter(|_| is_sent).ok_or(CopyError::Dropped)?;
         let chunk = if of_snapshot {
             let snapshot = match &query.after {
                 Some(cursor) => self.snapshots.take(cursor)?,
                 None => {
-                    let mut session = open(runtime, post).await?;
+                    let mut session = open(runtime, worker).await?;
                     let position = session.begin_snapshot(&query.table).await?;
                     let now = session.position().await?;
-                    let high = captured_up_to(&capture.args, now).await.ok_or_else(|| not_captured(post))?;
+                    let high =
+                        captured_up_to(&capture.args, now).await.ok_or_else(|| not_captured(worker))?;
                     require_unmoved(&capture.args, &mut session, &query.table, (followed_to, high)).await?;
                     OpenSnapshot::read(session, query, (now.0, position))
                 }
@@ -161,10 +162,10 @@ impl ChunkReaders {
         } else {
             let mut session = match self.take_idle(&instance, &query.table) {
                 Some(session) => session,
-                None => open(runtime, post).await?,
+                None => open(runtime, worker).await?,
             };
             let (rows, position) = session.chunk(&query).await?;
-            let chunk = seal(&capture.args, rows, position).await.ok_or_else(|| not_captured(post))?;
+            let chunk = seal(&capture.args, rows, position).await.ok_or_else(|| not_captured(worker))?;
             require_unmoved(&capture.args, &mut session, &query.table, (followed_to, chunk.high)).await?;
             self.idle().push(IdleReader { instance, table: query.table, session, since: Instant::now() });
             chunk
@@ -207,7 +208,7 @@ async fn require_unmoved(
 pub struct DirectionChunks<'a> {
     pub readers: &'a ChunkReaders,
     pub route: CopyRoute<'a>,
-    pub book: &'a CopyBook,
+    pub job_list: &'a CopyJobList,
     /// See [`ChunkRequest::of_snapshot`].
     pub of_snapshot: bool,
 }
@@ -215,7 +216,7 @@ pub struct DirectionChunks<'a> {
 impl ChunkSource for DirectionChunks<'_> {
     fn read(&self, query: ChunkQuery) -> BoxFuture<'_, Result<Chunk, CopyError>> {
         let (name, tables) = (self.route.name(), self.route.tables());
-        let followed_to = self.book.followed_to(&query.table);
+        let followed_to = self.job_list.followed_to(&query.table);
         let request = ChunkRequest {
             instance: name.from,
             channel: name.channel,

@@ -12,8 +12,8 @@ use weft_actors::binlog::args::ReplicatorArgs;
 use weft_actors::binlog::chunk::seal_snapshot;
 use weft_actors::node::fill::{ChunkQuery, CopyError};
 use weft_actors::task;
-use weft_core::copy::chunk::{Chunk, ChunkRows, KeyCursor};
-use weft_core::scn::LogPosition;
+use weft_core::apply::copy::chunk::{Chunk, ChunkRows, KeyCursor};
+use weft_core::common::scn::LogPosition;
 use weft_mysql::apply::table_session::TableSession;
 
 /// A snapshot that nobody reads for so long is closed, because it blocks schema changes of its table.

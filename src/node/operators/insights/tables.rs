@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
-use weft_core::tables::{NameCase, TableName};
-use weft_mysql::ask::Ask;
+use weft_core::common::tables::{NameCase, TableName};
+use weft_mysql::checked_query::CheckedQuery;
 use weft_mysql::connect::{Endpoint, SessionRole, connect};
 
 use crate::admin::CommandError;

@@ -5,21 +5,21 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use serde::Deserialize;
 use weft_actors::copier::sites::{CopyRequest, DirectionRequest};
-use weft_actors::ports::holding::{SourceTables, TableLook};
-use weft_core::copy::job::{CopyTerms, TableJob};
-use weft_core::ddl::objects::definition::{ObjectLook, ObjectQuestion};
-use weft_core::ddl::origin::StatementId;
-use weft_core::hold::approval::Coverage;
-use weft_core::instance::DirectionName;
-use weft_core::instance::InstanceId;
-use weft_core::scn::Scn;
-use weft_core::sink::rekey::RenameProgress;
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
+use weft_actors::ports::holding::{SourceTables, TableAtServer};
+use weft_core::apply::applier::rekey::RenameProgress;
+use weft_core::apply::copy::job::{CopyConditions, TableJob};
+use weft_core::apply::hold::approval::Coverage;
+use weft_core::capture::ddl::objects::definition::{ObjectListing, ObjectRequest};
+use weft_core::capture::ddl::origin::StatementId;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
 
-use super::{InstanceAnswer, InstanceQueries, InstanceQuery};
+use super::{InstanceQueries, InstanceQuery, InstanceReply};
 use crate::copy::route::CopyRoute;
-use crate::node::operators::migrations::{MigrationAnswer, MigrationRequest};
+use crate::node::operators::migrations::{MigrationReply, MigrationRequest};
 use crate::node::operators::new_tables;
 use crate::node::peers::forward::other_release;
 
@@ -27,12 +27,12 @@ impl SourceTables for InstanceQueries {
     fn objects<'a>(
         &'a self,
         instance: &'a str,
-        question: &'a ObjectQuestion,
-    ) -> BoxFuture<'a, Result<ObjectLook, String>> {
+        question: &'a ObjectRequest,
+    ) -> BoxFuture<'a, Result<ObjectListing, String>> {
         async move {
             let answer = self.0.ask(instance.to_owned(), CopyRequest::Objects(question.clone())).await;
             let look = answer.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
-            ObjectLook::deserialize(look).map_err(|_| other_release().to_string())
+            ObjectListing::deserialize(look).map_err(|_| other_release().to_string())
         }
         .boxed()
     }
@@ -65,7 +65,7 @@ impl SourceTables for InstanceQueries {
             let request =
                 MigrationRequest::Coverage { scn: statement.scn, tables: tables.to_vec(), destroys };
             match self.0.ask(origin, request).await {
-                Ok(MigrationAnswer::Coverage(coverage)) => Ok(coverage),
+                Ok(MigrationReply::Coverage(coverage)) => Ok(coverage),
                 other => Err(other.err().unwrap_or_else(other_release).to_string()),
             }
         }
@@ -77,10 +77,10 @@ impl SourceTables for InstanceQueries {
         instance: &'a str,
         table: &'a TableName,
         time: Micros,
-    ) -> BoxFuture<'a, Result<TableLook, String>> {
+    ) -> BoxFuture<'a, Result<TableAtServer, String>> {
         async move {
             match self.0.ask(instance.to_owned(), InstanceQuery::Look(table.clone(), time)).await {
-                Ok(InstanceAnswer::Look(look)) => Ok(look),
+                Ok(InstanceReply::Look(look)) => Ok(look),
                 other => Err(other.err().unwrap_or_else(other_release).to_string()),
             }
         }
@@ -99,7 +99,7 @@ impl SourceTables for InstanceQueries {
                 .ask(instance.to_owned(), InstanceQuery::AlteredBy(table.clone(), since.to_string()))
                 .await
             {
-                Ok(InstanceAnswer::AlteredBy(origins)) => Ok(origins.into_iter().map(InstanceId).collect()),
+                Ok(InstanceReply::AlteredBy(origins)) => Ok(origins.into_iter().map(InstanceId).collect()),
                 other => Err(other.err().unwrap_or_else(other_release).to_string()),
             }
         }
@@ -121,7 +121,7 @@ impl SourceTables for InstanceQueries {
                 )
                 .await
             {
-                Ok(InstanceAnswer::RenameProgress(answer)) => Ok(answer),
+                Ok(InstanceReply::RenameProgress(answer)) => Ok(answer),
                 other => Err(other.err().unwrap_or_else(other_release).to_string()),
             }
         }
@@ -136,7 +136,7 @@ impl SourceTables for InstanceQueries {
     ) -> BoxFuture<'a, Result<bool, String>> {
         async move {
             match self.0.ask(instance.to_owned(), InstanceQuery::HasSeen(table.clone(), scn)).await {
-                Ok(InstanceAnswer::HasSeen(answer)) => Ok(answer),
+                Ok(InstanceReply::HasSeen(answer)) => Ok(answer),
                 other => Err(other.err().unwrap_or_else(other_release).to_string()),
             }
         }
@@ -156,7 +156,7 @@ impl SourceTables for InstanceQueries {
                 .ok_or_else(|| format!("{direction} is no longer configured"))?;
             // Neither table is counted first, so it is both filled and compared.
             let job = |table: &TableName| {
-                let terms = CopyTerms { is_shared: true, ..route.terms(table) };
+                let terms = CopyConditions { is_shared: true, ..route.terms(table) };
                 let right = source_is_right.then(|| direction.from.clone());
                 TableJob {
                     right,

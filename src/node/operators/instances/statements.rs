@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use weft_core::ddl::history::TableHistory;
-use weft_core::instance::DirectionName;
-use weft_core::schema_history::seen::was_seen;
-use weft_core::scn::Scn;
-use weft_core::sink::rekey::RenameProgress;
-use weft_core::tables::TableName;
+use weft_core::apply::applier::rekey::RenameProgress;
+use weft_core::capture::ddl::history::TableHistory;
+use weft_core::capture::schema_history::existence::was_seen;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::TableName;
 use weft_mysql::apply::table_session::TableSession;
 
 use super::capture_of;
@@ -51,10 +51,10 @@ pub async fn rename_progress(
 
 /// How far the opposite direction has applied the table's changes.
 fn applied_back(runtime: &Runtime, forth: &DirectionName, table: &TableName) -> Option<Scn> {
-    let mut directions = runtime.posts.iter().flat_map(|post| &post.directions);
+    let mut directions = runtime.workers.iter().flat_map(|worker| &worker.directions);
     let back = directions
         .find(|one| one.channel == forth.channel && one.from == forth.to && one.to == forth.from)?;
-    let status = back.board.get();
+    let status = back.status_cell.get();
     if status.holds(table) { status.lowest_watermark() } else { status.watermark }
 }
 

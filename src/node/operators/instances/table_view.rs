@@ -1,7 +1,7 @@
 //! A table of the schema history, as the HTTP API shows it.
 
-use weft_core::key::PRIMARY;
-use weft_core::schema_history::at::TableAt;
+use weft_core::capture::key::PRIMARY;
+use weft_core::capture::schema_history::table_at::TableAt;
 
 use crate::admin::instances::{ColumnView, ForeignKeyView, StatementView, TableView, UniqueKeyView};
 

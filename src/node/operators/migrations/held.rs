@@ -6,13 +6,13 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use tokio::time::timeout;
-use weft_core::hold::issued::IssuedStatements;
-use weft_core::hold::place::LinePlace;
-use weft_core::instance::DirectionName;
-use weft_core::scn::Scn;
+use weft_core::apply::hold::issued::IssuedStatements;
+use weft_core::apply::hold::position::QueuePosition;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::scn::Scn;
 
 use super::NodeMigrations;
-use super::requests::{MigrationAnswer, MigrationRequest};
+use super::requests::{MigrationReply, MigrationRequest};
 use crate::admin::CommandError;
 use crate::admin::held::{HeldDetails, HeldTableSize, HeldTables, WaitingStatement};
 use crate::node::operators::insights::TablesRequest;
@@ -71,7 +71,7 @@ impl NodeMigrations {
     }
 
     /// Returns `None` if the tables have been released or regrouped since the status was taken.
-    async fn line(&self, one: &HeldTables) -> Result<Option<LinePlace>, CommandError> {
+    async fn line(&self, one: &HeldTables) -> Result<Option<QueuePosition>, CommandError> {
         let report = self.place(&direction_of(one)).await?;
         let mut lines = report.place.lines.into_iter().zip(report.held);
         Ok(lines.find(|(_, held)| held.since_ms == one.held.since_ms).map(|(line, _)| line))
@@ -80,7 +80,7 @@ impl NodeMigrations {
     async fn waiting(&self, one: &HeldTables) -> Result<IssuedStatements, CommandError> {
         let Some(line) = self.line(one).await? else { return Ok(IssuedStatements::default()) };
         match self.ask_briefly(&one.from, MigrationRequest::Waiting(direction_of(one), line)).await? {
-            MigrationAnswer::Statements(statements) => Ok(statements),
+            MigrationReply::Statements(statements) => Ok(statements),
             _ => Err(other_release()),
         }
     }

@@ -7,16 +7,16 @@
 use std::time::Duration;
 
 use tokio::time::timeout;
-use weft_core::ddl::DdlPolicy;
-use weft_core::hold::approval::{Approval, ApprovalState};
-use weft_core::hold::issued::IssuedStatements;
-use weft_core::hold::place::Outstanding;
-use weft_core::instance::DirectionName;
-use weft_core::instance::InstanceId;
-use weft_core::scn::Scn;
+use weft_core::apply::hold::approval::{Approval, ApprovalState};
+use weft_core::apply::hold::issued::IssuedStatements;
+use weft_core::apply::hold::position::Outstanding;
+use weft_core::capture::ddl::DdlPolicy;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::Scn;
 
 use super::NodeMigrations;
-use super::requests::{DirectionReport, MigrationAnswer, MigrationRequest};
+use super::requests::{DirectionReport, MigrationReply, MigrationRequest};
 use crate::admin::CommandError;
 use crate::admin::migrations::{Migration, MigrationProgress, MigrationTarget, MigrationTargetState};
 use crate::config::{Channel, Direction};
@@ -47,14 +47,14 @@ impl NodeMigrations {
         let channel = deployment.channels.get(&approval.channel).ok_or_else(removed)?;
         // The list of statements is complete only after the binlog has been captured.
         let end = self.captured(origin, Some(approval.through)).await?;
-        let MigrationAnswer::Statements(statements) =
+        let MigrationReply::Statements(statements) =
             self.ask_briefly(origin, MigrationRequest::Approved(approval.clone())).await?
         else {
             return Err(other_release());
         };
         let migration = FollowedMigration { origin, approval: &approval, end, statements: &statements };
         let mut targets: Vec<MigrationTarget> = Vec::new();
-        for (channel, direction) in deployment.ways_from(channel, origin) {
+        for (channel, direction) in deployment.directions_from_origin(channel, origin) {
             let is_concerned =
                 statements.concern(&deployment.row_filter(channel, direction), InstanceId::of(origin));
             let target = self.target(&migration, (channel, direction), is_concerned, &targets).await;
@@ -125,7 +125,7 @@ impl NodeMigrations {
             (approval.after, approval.through),
             statements.of_objects.clone(),
         );
-        let MigrationAnswer::Settled(settled) = self.ask_briefly(&name.to, request).await? else {
+        let MigrationReply::Settled(settled) = self.ask_briefly(&name.to, request).await? else {
             return Err(other_release());
         };
         let outstanding = report.place.outstanding(end, &statements.tables, &channel.migration_tables);
@@ -164,7 +164,7 @@ impl NodeMigrations {
     ) -> Result<bool, CommandError> {
         let request = MigrationRequest::SkippedGap(name.clone(), approval.started, end);
         match self.ask_briefly(&name.to, request).await? {
-            MigrationAnswer::SkippedGap(has_skipped) => Ok(has_skipped),
+            MigrationReply::SkippedGap(has_skipped) => Ok(has_skipped),
             _ => Err(other_release()),
         }
     }
@@ -190,14 +190,14 @@ impl NodeMigrations {
 
     async fn captured(&self, instance: &str, through: Option<Scn>) -> Result<Scn, CommandError> {
         match self.ask_briefly(instance, MigrationRequest::Captured(through)).await? {
-            MigrationAnswer::Captured(scn) => Ok(scn),
+            MigrationReply::Captured(scn) => Ok(scn),
             _ => Err(other_release()),
         }
     }
 
     pub(super) async fn place(&self, name: &DirectionName) -> Result<DirectionReport, CommandError> {
         match self.ask_briefly(&name.to, MigrationRequest::Place(name.clone())).await? {
-            MigrationAnswer::Place(report) => Ok(report),
+            MigrationReply::Place(report) => Ok(report),
             _ => Err(other_release()),
         }
     }
@@ -206,7 +206,7 @@ impl NodeMigrations {
         &self,
         instance: &str,
         request: MigrationRequest,
-    ) -> Result<MigrationAnswer, CommandError> {
+    ) -> Result<MigrationReply, CommandError> {
         let answer = timeout(ANSWER_MAX, self.router.ask(instance.to_owned(), request)).await;
         answer.unwrap_or_else(|_| Err(refused(unserved(instance))))
     }

@@ -6,21 +6,21 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use weft_actors::binlog::args::ReplicatorArgs;
+use weft_actors::direction_report::status::Phase;
 use weft_actors::node::direction::RunningDirection;
 use weft_actors::ports::{Clock, SourceError};
-use weft_actors::report::status::Phase;
 use weft_actors::status::HeldStatus;
-use weft_core::binlog::resume::CapturedServer;
-use weft_core::ddl::DdlPolicy;
-use weft_core::hold::approval::{Approval, ApprovalState, Coverage, coverage};
-use weft_core::hold::issued::IssuedStatements;
-use weft_core::hold::line::LineId;
-use weft_core::hold::place::{DirectionPlace, LinePlace};
-use weft_core::instance::DirectionName;
-use weft_core::instance::InstanceId;
-use weft_core::scn::{LogPosition, Scn};
-use weft_core::tables::{TableName, may_be_chosen};
-use weft_core::time::Micros;
+use weft_core::apply::hold::approval::{Approval, ApprovalState, Coverage, coverage};
+use weft_core::apply::hold::issued::IssuedStatements;
+use weft_core::apply::hold::position::{DirectionPosition, QueuePosition};
+use weft_core::apply::hold::queue::QueueId;
+use weft_core::capture::binlog::resume::CapturedServer;
+use weft_core::capture::ddl::DdlPolicy;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::{LogPosition, Scn};
+use weft_core::common::tables::{TableName, may_be_chosen};
+use weft_core::common::time::Micros;
 use weft_mysql::migrations::MigrationStore;
 
 use crate::admin::CommandError;
@@ -51,7 +51,7 @@ pub enum MigrationRequest {
     /// The statements that this approval covers.
     Approved(Approval),
     /// Asks a source for the statements that a held-table queue of the direction has yet to run.
-    Waiting(DirectionName, LinePlace),
+    Waiting(DirectionName, QueuePosition),
     /// Asks a target how far the direction has come.
     Place(DirectionName),
     /// Asks a target which statements of this origin, in this range of SCNs, the direction has run or
@@ -64,7 +64,7 @@ pub enum MigrationRequest {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub enum MigrationAnswer {
+pub enum MigrationReply {
     Approval(Approval),
     Coverage(Coverage),
     Captured(Scn),
@@ -79,7 +79,7 @@ pub enum MigrationAnswer {
 /// A direction, as the node that applies it sees it.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct DirectionReport {
-    pub place: DirectionPlace,
+    pub place: DirectionPosition,
     /// One entry for each held-table queue in `place`.
     pub held: Vec<HeldStatus>,
     pub is_paused: bool,
@@ -90,41 +90,41 @@ impl InstanceRequest for MigrationRequest {
     const KIND: RequestKind = RequestKind::Migrations;
     /// Passing takes a transaction for each statement. Callers that cannot wait that long have a deadline of their own.
     const IS_SLOW: bool = true;
-    type Answer = MigrationAnswer;
+    type Answer = MigrationReply;
 
     fn is_for(&self, runtime: &Runtime, instance: &str) -> bool {
         runtime.serves(instance)
     }
 
-    async fn answer(self, runtime: &Runtime, instance: &str) -> Result<MigrationAnswer, CommandError> {
+    async fn answer(self, runtime: &Runtime, instance: &str) -> Result<MigrationReply, CommandError> {
         let store = runtime.migrations.get(instance).ok_or_else(|| not_open(runtime, instance))?;
         let served = MigrationHost { runtime, instance, store };
         Ok(match self {
             MigrationRequest::Start(id, request) => {
-                MigrationAnswer::Approval(served.start(id, request).await?)
+                MigrationReply::Approval(served.start(id, request).await?)
             }
-            MigrationRequest::Renew(renewal) => MigrationAnswer::Approval(served.renew(&renewal).await?),
-            MigrationRequest::Get(id) => MigrationAnswer::Approval(served.get(&id).await?),
+            MigrationRequest::Renew(renewal) => MigrationReply::Approval(served.renew(&renewal).await?),
+            MigrationRequest::Get(id) => MigrationReply::Approval(served.get(&id).await?),
             MigrationRequest::Coverage { scn, tables, destroys } => {
                 let mut approvals = store.reaching(scn).await.map_err(failed)?;
                 approvals.retain(|approval| served.has_tables(&approval.channel, &tables));
-                MigrationAnswer::Coverage(coverage(&approvals, scn, destroys))
+                MigrationReply::Coverage(coverage(&approvals, scn, destroys))
             }
-            MigrationRequest::Captured(through) => MigrationAnswer::Captured(served.captured(through).await?),
-            MigrationRequest::Approved(approval) => MigrationAnswer::Statements(served.approved(&approval)?),
+            MigrationRequest::Captured(through) => MigrationReply::Captured(served.captured(through).await?),
+            MigrationRequest::Approved(approval) => MigrationReply::Statements(served.approved(&approval)?),
             MigrationRequest::Waiting(name, line) => {
-                MigrationAnswer::Statements(served.waiting(&name, &line)?)
+                MigrationReply::Statements(served.waiting(&name, &line)?)
             }
-            MigrationRequest::Place(name) => MigrationAnswer::Place(report(served.direction(&name)?)),
-            MigrationRequest::Settled(name, origin, range, of_objects) => MigrationAnswer::Settled(
+            MigrationRequest::Place(name) => MigrationReply::Place(report(served.direction(&name)?)),
+            MigrationRequest::Settled(name, origin, range, of_objects) => MigrationReply::Settled(
                 store.settled(&name, origin, range, &of_objects).await.map_err(failed)?,
             ),
             MigrationRequest::SkippedGap(name, since, end) => {
-                MigrationAnswer::SkippedGap(store.has_skipped_gap(&name, since, end).await.map_err(failed)?)
+                MigrationReply::SkippedGap(store.has_skipped_gap(&name, since, end).await.map_err(failed)?)
             }
             MigrationRequest::Pass(name, line, statements) => {
-                served.direction(&name)?.pass_statements(LineId(line), statements).await.map_err(refused)?;
-                MigrationAnswer::Done
+                served.direction(&name)?.pass_statements(QueueId(line), statements).await.map_err(refused)?;
+                MigrationReply::Done
             }
         })
     }
@@ -135,17 +135,20 @@ fn failed(error: SourceError) -> CommandError {
 }
 
 fn report(direction: &RunningDirection) -> DirectionReport {
-    let status = direction.board.get();
+    let status = direction.status_cell.get();
     // A direction that has lost its target to another node keeps its watermark, but forgets its held tables.
     let knows_lines = !matches!(status.phase, Phase::Starting | Phase::Stopped);
-    let lines = status.held.iter().map(|held| LinePlace {
+    let lines = status.held.iter().map(|held| QueuePosition {
         id: held.line.id.0,
         tables: held.line.tables.clone(),
         watermark: held.watermark,
     });
     let outage = status.stall().map(|outage| outage.reason.clone());
     DirectionReport {
-        place: DirectionPlace { watermark: status.watermark.filter(|_| knows_lines), lines: lines.collect() },
+        place: DirectionPosition {
+            watermark: status.watermark.filter(|_| knows_lines),
+            lines: lines.collect(),
+        },
         held: status.held.iter().map(|held| held.shown.clone()).collect(),
         is_paused: status.phase == Phase::Paused,
         reason: outage.or(status.reason.as_ref().map(ToString::to_string)),
@@ -233,7 +236,7 @@ impl MigrationHost<'_> {
         Ok(IssuedStatements::between(&catalog, range, &tables, |origin, _| origin.is_none()))
     }
 
-    fn waiting(&self, name: &DirectionName, line: &LinePlace) -> Result<IssuedStatements, CommandError> {
+    fn waiting(&self, name: &DirectionName, line: &QueuePosition) -> Result<IssuedStatements, CommandError> {
         let channel = self.channel(&name.channel)?;
         let direction = channel.directions.iter().find(|direction| direction.to == name.to);
         let Some(direction) = direction.filter(|_| channel.ddl == DdlPolicy::Replicate) else {
@@ -243,7 +246,7 @@ impl MigrationHost<'_> {
         let buffer = &self.capture()?.buffer;
         let range = (line.watermark, buffer.newest().unwrap_or_default());
         Ok(IssuedStatements::between(&buffer.catalog(), range, &filter.tables, |origin, tables| {
-            line.has_any(tables) && !origin.is_some_and(|origin| filter.comes_otherwise(origin, tables))
+            line.has_any(tables) && !origin.is_some_and(|origin| filter.has_other_route(origin, tables))
         }))
     }
 
@@ -276,15 +279,15 @@ impl MigrationHost<'_> {
     }
 
     fn direction(&self, name: &DirectionName) -> Result<&Arc<RunningDirection>, CommandError> {
-        let post = self.runtime.served(self.instance).ok_or_else(|| refused(unserved(self.instance)))?;
-        let found = post.directions.iter().find(|direction| direction.name() == *name);
+        let worker = self.runtime.served(self.instance).ok_or_else(|| refused(unserved(self.instance)))?;
+        let found = worker.directions.iter().find(|direction| direction.name() == *name);
         found.ok_or_else(|| {
             refused(format!("the site of {} does not run channel {name} at the moment", self.instance))
         })
     }
 
     fn capture(&self) -> Result<&ReplicatorArgs, CommandError> {
-        let captured = self.runtime.served(self.instance).and_then(|post| post.captured.as_ref());
+        let captured = self.runtime.served(self.instance).and_then(|worker| worker.captured.as_ref());
         captured.map(|captured| &*captured.args).ok_or_else(|| self.not_captured())
     }
 

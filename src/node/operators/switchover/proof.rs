@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::timeout;
-use weft_core::switchover::record::{Switchover, UnprovenSource};
+use weft_core::cluster::switchover::record::{Switchover, UnprovenSource};
 
 use super::requests::{REPLY_WITHIN, SwitchoverReply, SwitchoverRequest, ask};
 use crate::barrier::{Barrier, Route};

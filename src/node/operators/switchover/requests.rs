@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 use weft_actors::node::direction::RunningDirection;
 use weft_actors::ports::{Clock, SourceError};
-use weft_core::switchover::order::{SwitchoverOrder, SwitchoverRefusal};
-use weft_core::switchover::record::UnprovenSource;
-use weft_core::time::Micros;
+use weft_core::cluster::switchover::order::{SwitchoverOrder, SwitchoverRefusal};
+use weft_core::cluster::switchover::record::UnprovenSource;
+use weft_core::common::time::Micros;
 use weft_mysql::switchover::ServerSurvey;
 
 use crate::admin::CommandError;
@@ -94,7 +94,7 @@ impl InstanceRequest for SwitchoverRequest {
                 ))
             }
             SwitchoverRequest::Received => {
-                let directions = runtime.served(instance).into_iter().flat_map(|post| &post.directions);
+                let directions = runtime.served(instance).into_iter().flat_map(|worker| &worker.directions);
                 SwitchoverReply::Received(directions.map(|direction| received(direction)).collect())
             }
         })
@@ -113,7 +113,7 @@ async fn home_buckets(runtime: &Runtime, instance: &str) -> Result<Vec<(String, 
 }
 
 fn received(direction: &RunningDirection) -> UnprovenSource {
-    let status = direction.board.get();
+    let status = direction.status_cell.get();
     UnprovenSource {
         instance: direction.from.clone(),
         channel: direction.channel.clone(),

@@ -4,8 +4,10 @@
 use std::time::Duration;
 
 use tokio::time::timeout;
-use weft_core::switchover::order::{SwitchoverOrder, SwitchoverRefusal};
-use weft_core::switchover::record::{InstanceWrites, Switchover, SwitchoverId, SwitchoverPhase, WriteAccess};
+use weft_core::cluster::switchover::order::{SwitchoverOrder, SwitchoverRefusal};
+use weft_core::cluster::switchover::record::{
+    InstanceWrites, Switchover, SwitchoverId, SwitchoverPhase, WriteAccess,
+};
 
 use super::proof::{assess, moved_channels};
 use super::requests::{SwitchoverFitness, SwitchoverReply, SwitchoverRequest, ask, order};
@@ -13,7 +15,7 @@ use crate::admin::CommandError;
 use crate::admin::switchovers::StartSwitchover;
 use crate::config::Deployment;
 use crate::node::peers::forward::{InstanceRouter, other_release, refused};
-use crate::words::counted;
+use crate::phrases::counted;
 
 const SURVEY_WITHIN: Duration = Duration::from_secs(30);
 /// A forced switchover does not wait longer for the old instance, which is probably dead.

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, RwLock};
 use std::{fmt, fs, io};
 
 use weft_actors::ports::BufferError;
-use weft_core::scn::Scn;
+use weft_core::common::scn::Scn;
 
 use super::{MmapBuffer, Synced};
 use crate::buffer::appender::Appender;
@@ -16,7 +16,7 @@ use crate::buffer::recover::{Recovered, recover};
 use crate::buffer::ring::{BufferOptions, Ring};
 use crate::data::files::{remove_unfinished, write_atomically};
 use crate::data::records::{self, RecordReader};
-use crate::data::trouble::REBUILD_DATA;
+use crate::data::remedy::REBUILD_DATA;
 
 /// What recovery found and discarded.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

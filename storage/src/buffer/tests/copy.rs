@@ -6,7 +6,7 @@ use std::time::Duration;
 use weft_actors::testing::captured::{Logged, capture, capture_one};
 use weft_actors::testing::site::{SiteNode, SitePipes};
 use weft_actors::testing::store::ModelStore;
-use weft_core::buffer::history::HistoryDigest;
+use weft_core::capture::buffer::digest::HistoryDigest;
 
 use super::*;
 

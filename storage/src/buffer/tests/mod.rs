@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use weft_actors::ports::{BufferError, EventBuffer, FrameReader};
-use weft_core::buffer::frame;
-use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem};
-use weft_core::scn::Scn;
-use weft_core::time::Micros;
-use weft_core::transaction::{Body, Part, Rows, Span, TableUse, Transaction, TransactionHeader};
+use weft_core::capture::buffer::frame;
+use weft_core::common::catalog::{CatalogEntry, CatalogId, CatalogItem};
+use weft_core::common::scn::Scn;
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::{Body, Part, Rows, Span, TableUse, Transaction, TransactionHeader};
 
 use super::{BufferOptions, MmapBuffer, RecoveryReport};
 
@@ -35,7 +35,7 @@ fn sized(pos: u64, raw_bytes: usize) -> Transaction {
 
 fn part(pos: u64, raw_bytes: usize, part: Option<(u32, bool)>) -> Transaction {
     let table_map = Span { at: 0, len: raw_bytes.min(4) as u32 };
-    let name = weft_core::tables::TableName::new("shop", "orders");
+    let name = weft_core::common::tables::TableName::new("shop", "orders");
     let tables = vec![TableUse { name, version: CatalogId(0), table_map }];
     let row = part.map_or(0, |(index, _)| index * 100);
     let part = part.map(|(index, last)| Part { index, last });

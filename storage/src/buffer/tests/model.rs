@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use weft_core::buffer::history::HistoryDigest;
+use weft_core::capture::buffer::digest::HistoryDigest;
 
 use super::*;
 

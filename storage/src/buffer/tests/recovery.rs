@@ -203,7 +203,7 @@ fn a_buffer_of_an_older_release_is_refused_by_what_to_do() {
     fs::write(directory.path().join("catalog"), older.head()).unwrap();
     let refused = MmapBuffer::open(directory.path(), roomy()).err().unwrap().to_string();
     assert!(
-        refused.contains("format of this release") && refused.contains(crate::data::trouble::REBUILD_DATA),
+        refused.contains("format of this release") && refused.contains(crate::data::remedy::REBUILD_DATA),
         "{refused}"
     );
 }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
-use weft_core::hold::approval::Coverage;
-use weft_core::hold::intake::ArrivedStatement;
+use weft_core::apply::hold::approval::Coverage;
+use weft_core::apply::hold::intake::ArrivedStatement;
 
 use crate::direction::args::DirectionArgs;
 

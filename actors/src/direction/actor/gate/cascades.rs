@@ -1,31 +1,31 @@
 //! Checks the foreign keys after a DDL statement, so that a queue carries out the
-//! [cascades](weft_core::cascade) of later changes with the right ones. The queue restarts if the target's
+//! [cascades](weft_core::transport::cascade) of later changes with the right ones. The queue restarts if the target's
 //! keys have changed, and waits if they differ from the source's.
 
 use std::sync::Arc;
 
-use weft_core::cascade::{CascadeKey, may_change_keys, mismatches};
-use weft_core::ddl::DdlPolicy;
-use weft_core::hold::waiting::HoldKind;
-use weft_core::stop::{Reason, StopCode};
-use weft_core::tables::TableName;
-use weft_core::unverified::{Doubt, DoubtCause};
+use weft_core::apply::hold::release::HoldKind;
+use weft_core::capture::ddl::DdlPolicy;
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::common::tables::TableName;
+use weft_core::common::unverified::{Doubt, DoubtCause};
+use weft_core::transport::cascade::{CascadeKey, may_change_keys, mismatches};
 
 use super::statement::{StatementRunner, waits};
-use crate::direction::holding::Finding;
+use crate::direction::holding::GateOutcome;
 use crate::ports::TargetError;
 
 /// Settles a statement, and then makes sure that the changes after it cascade by the right keys.
-pub async fn settle(runner: StatementRunner<'_>) -> Result<Finding, TargetError> {
+pub async fn settle(runner: StatementRunner<'_>) -> Result<GateOutcome, TargetError> {
     let StatementRunner { args, holding, statement, .. } = runner;
     let (found, ddl) = (runner.settle().await?, &statement.change.ddl);
-    let is_of_tables = matches!(found, Finding::Settled) && statement.object.is_none();
+    let is_of_tables = matches!(found, GateOutcome::Settled) && statement.object.is_none();
     if !is_of_tables || !args.target.cascades().may_be_changed_by(ddl) {
         return Ok(found);
     }
     if args.target.has_other_cascades().await? {
         // The queue restarts, reaches the statement again and finds it settled.
-        return Ok(Finding::Ordered);
+        return Ok(GateOutcome::Ordered);
     }
     if holding.policy != DdlPolicy::Replicate && !statement.is_skipped && may_change_keys(&ddl.statement) {
         for table in statement.tables.iter().filter(|table| !table.is_schema()) {

@@ -1,12 +1,12 @@
 //! Reads the target's recent DDL statements from its event buffer. They show whether an incoming statement
 //! has already run there, or competes with a local one.
 
-use weft_core::ddl::history::{PAIRED_WITHIN_US, TableHistory};
-use weft_core::moment::Moment;
-use weft_core::tables::TableName;
-use weft_core::time::Micros;
+use weft_core::capture::ddl::history::{PAIRED_WITHIN_US, TableHistory};
+use weft_core::common::moment::Moment;
+use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
 
-use crate::binlog::when::committed_by;
+use crate::binlog::buffer_search::committed_by;
 use crate::direction::args::DirectionArgs;
 use crate::direction::holding::Holding;
 

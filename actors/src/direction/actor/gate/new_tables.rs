@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use weft_core::ddl::statement::SchemaChange;
-use weft_core::instance::DirectionName;
-use weft_core::stop::{Reason, StopCode};
-use weft_core::tables::TableName;
+use weft_core::capture::ddl::statement::SchemaChange;
+use weft_core::common::instance::DirectionName;
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::common::tables::TableName;
 
 use crate::direction::args::DirectionArgs;
 use crate::task;

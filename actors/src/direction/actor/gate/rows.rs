@@ -2,31 +2,35 @@
 
 use std::sync::Arc;
 
-use weft_core::delivery::Delivery;
-use weft_core::hold::fuse::{Losses, MINUTE_US, deletes};
-use weft_core::hold::line::BlownFuse;
-use weft_core::hold::waiting::{Hold, HoldKind, WayOut};
-use weft_core::scn::Scn;
-use weft_core::stop::{Reason, StopCode};
-use weft_core::tables::TableName;
-use weft_core::transaction::Body;
-use weft_core::unverified::{Doubt, DoubtCause};
+use weft_core::apply::hold::delete_guard::{DeleteCount, MINUTE_US, deletes};
+use weft_core::apply::hold::queue::GuardTrip;
+use weft_core::apply::hold::release::{Hold, HoldKind, WayOut};
+use weft_core::common::scn::Scn;
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::common::tables::TableName;
+use weft_core::common::transaction::Body;
+use weft_core::common::unverified::{Doubt, DoubtCause};
+use weft_core::transport::delivery::Delivery;
 
 use super::history::history_of;
 use crate::direction::args::{DirectionArgs, PullFrom, StartPull};
-use crate::direction::holding::{Finding, Holding, SideLink};
+use crate::direction::holding::{GateOutcome, HeldQueueLink, Holding};
 use crate::ports::TargetError;
 use crate::pulled::Pulled;
 
-pub async fn count(args: &DirectionArgs, holding: &Holding, losses: Losses) -> Result<Finding, TargetError> {
+pub async fn count(
+    args: &DirectionArgs,
+    holding: &Holding,
+    losses: DeleteCount,
+) -> Result<GateOutcome, TargetError> {
     let rows = holding.target.count(&args.at_target(&losses.at.table), losses.count_to).await?;
     // A missing table loses no rows. Applying the change will report that it is missing.
-    Ok(Finding::Counted(losses.clone(), rows.unwrap_or(losses.count_to)))
+    Ok(GateOutcome::Counted(losses.clone(), rows.unwrap_or(losses.count_to)))
 }
 
 /// Counts the deletes that one decision of the operator covers, which are those within a minute of the first.
 /// It uses a separate pull and keeps no rows, because they may not fit into memory.
-pub async fn tally(pulls: StartPull, after: Scn, at: BlownFuse, side: SideLink) {
+pub async fn tally(pulls: StartPull, after: Scn, at: GuardTrip, held_queue: HeldQueueLink) {
     let mut pull = pulls(PullFrom { after: Some(after), ..PullFrom::default() });
     let (mut whole, mut open) = (0, 0);
     while let Some(pulled) = pull.pulled.recv().await {
@@ -48,13 +52,15 @@ pub async fn tally(pulls: StartPull, after: Scn, at: BlownFuse, side: SideLink) 
         }
         if open > 0 && transaction.completes().is_some() {
             whole += std::mem::take(&mut open);
-            side.report.update(|report| report.hold.iter_mut().for_each(|hold| hold.rows = Some(whole)));
+            held_queue
+                .report
+                .update(|report| report.hold.iter_mut().for_each(|hold| hold.rows = Some(whole)));
         }
     }
 }
 
 /// Marks the tables of skipped rows as unverified, and records and counts the rows.
-pub async fn discard(args: &DirectionArgs, deliveries: &[Arc<Delivery>]) -> Result<Finding, TargetError> {
+pub async fn discard(args: &DirectionArgs, deliveries: &[Arc<Delivery>]) -> Result<GateOutcome, TargetError> {
     let tables = deliveries.iter().flat_map(|delivery| &delivery.tables);
     let doubt = Doubt::of(DoubtCause::SkippedChange, tables.map(|table| table.name.clone()));
     if !doubt.tables.is_empty() {
@@ -62,9 +68,11 @@ pub async fn discard(args: &DirectionArgs, deliveries: &[Arc<Delivery>]) -> Resu
     }
     let rows = args.holding().target.record_discards(deliveries).await?;
     args.metrics.discarded(rows);
-    args.side().map_or(&args.board, |side| &side.main).update(|status| status.rows_skipped += rows);
+    args.held_queue()
+        .map_or(&args.status_cell, |held_queue| &held_queue.main)
+        .update(|status| status.rows_skipped += rows);
     tracing::warn!(direction = args.direction(), rows, "skipped rows are recorded in the conflict log");
-    Ok(Finding::Settled)
+    Ok(GateOutcome::Settled)
 }
 
 /// Decides how to hold the change at `scn`, which does not fit the target. `tables` are its tables, by their
@@ -73,20 +81,20 @@ pub async fn misfit(
     (args, holding): (&DirectionArgs, &Holding),
     (scn, why): (Scn, Reason),
     mut tables: Vec<TableName>,
-) -> Result<Finding, TargetError> {
+) -> Result<GateOutcome, TargetError> {
     // If the reason names the wrong tables, the change stops the main queue again, and the others are held
     // then.
     if tables.iter().any(|table| why.tables.contains(table)) {
         tables.retain(|table| why.tables.contains(table));
     }
     let at_source = tables.iter().map(|table| args.at_source(table)).collect();
-    let mut hold = Hold::new(scn, HoldKind::Misfit { missing: None }, why);
-    let Some(side) = &holding.side else { return Ok(Finding::Waits(hold, at_source)) };
+    let mut hold = Hold::new(scn, HoldKind::RefusedRows { missing: None }, why);
+    let Some(held_queue) = &holding.held_queue else { return Ok(GateOutcome::Waits(hold, at_source)) };
     for table in &tables {
         if holding.target.count(table, 0).await?.is_some() {
             continue;
         }
-        hold.kind = HoldKind::Misfit { missing: Some(args.at_source(table)) };
+        hold.kind = HoldKind::RefusedRows { missing: Some(args.at_source(table)) };
         let is_dropped = holding.two_way
             && history_of(args, holding, std::slice::from_ref(table), args.clock.now()).ends_with_drop();
         if !is_dropped {
@@ -99,9 +107,9 @@ pub async fn misfit(
         if there.is_ok_and(|there| there.definition.is_none()) {
             let what =
                 format!("skipped: the held rows of {table}, because both sites have dropped the table");
-            let order = hold.order(WayOut::Skip, side.bound.get(), args.schedule.consistency);
-            holding.target.add_order(side.id, &order, Some((scn, &what))).await?;
-            return Ok(Finding::Ordered);
+            let order = hold.order(WayOut::Skip, held_queue.bound.get(), args.schedule.consistency);
+            holding.target.add_order(held_queue.id, &order, Some((scn, &what))).await?;
+            return Ok(GateOutcome::Ordered);
         }
         hold.why = StopCode::TableMissing.because(format!(
             "{table} was dropped at {target}, but {source} wrote to it and may still have it. These rows \
@@ -110,5 +118,5 @@ pub async fn misfit(
         ));
         break;
     }
-    Ok(Finding::Waits(hold, at_source))
+    Ok(GateOutcome::Waits(hold, at_source))
 }

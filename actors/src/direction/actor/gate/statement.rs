@@ -1,26 +1,26 @@
 //! Settles a DDL statement at the target: runs it, skips it, or holds its tables. This module fetches the
-//! facts and runs the statement, and [`weft_core::hold::settle`] makes the decisions.
+//! facts and runs the statement, and [`weft_core::apply::hold::settle`] makes the decisions.
 
 mod objects;
 
-use weft_core::channel::statement::Direction;
-use weft_core::ddl::DdlPolicy;
-use weft_core::ddl::history::Precedent;
-use weft_core::ddl::settlement::{Settlement, StatementRecord};
-use weft_core::hold::intake::ArrivedStatement;
-use weft_core::hold::settle::{
-    StatementCase, StatementObstacle, StatementOutcome, StatementPlan, StatementRefusal, TableLook,
+use weft_core::apply::hold::intake::ArrivedStatement;
+use weft_core::apply::hold::release::HoldKind;
+use weft_core::apply::hold::settle::{
+    StatementCase, StatementObstacle, StatementOutcome, StatementPlan, StatementRefusal, TableAtServer,
     TableSizes, TablesAtTarget, UnreplicatedAction,
 };
-use weft_core::hold::waiting::HoldKind;
-use weft_core::mark::Epoch;
-use weft_core::stop::{Reason, StopCode};
+use weft_core::capture::ddl::DdlPolicy;
+use weft_core::capture::ddl::history::Precedent;
+use weft_core::capture::ddl::settlement::{Settlement, StatementRecord};
+use weft_core::capture::mark::Epoch;
+use weft_core::common::stop::{Reason, StopCode};
+use weft_core::transport::channel::statement::Direction;
 
 use super::history::history_of;
-use super::{aftermath, approval, ddl_rules, idle_drop, new_tables};
+use super::{approval, ddl_rules, follow_up, new_tables, noop_drop};
 use crate::direction::args::DirectionArgs;
 use crate::direction::fence::fence;
-use crate::direction::holding::{Finding, Holding};
+use crate::direction::holding::{GateOutcome, Holding};
 use crate::ports::TargetError;
 use crate::ports::holding::{StatementEntry, StatementSession};
 
@@ -33,20 +33,20 @@ pub struct StatementRunner<'a> {
 }
 
 /// Returns the result that holds the statement's tables.
-pub fn waits(statement: &ArrivedStatement, kind: HoldKind, why: Reason) -> Finding {
-    Finding::Waits(statement.hold(kind, why), statement.involved.clone())
+pub fn waits(statement: &ArrivedStatement, kind: HoldKind, why: Reason) -> GateOutcome {
+    GateOutcome::Waits(statement.hold(kind, why), statement.involved.clone())
 }
 
 impl StatementRunner<'_> {
-    pub async fn settle(&self) -> Result<Finding, TargetError> {
+    pub async fn settle(&self) -> Result<GateOutcome, TargetError> {
         let StatementRunner { args, holding, statement, .. } = *self;
-        for (order, side) in statement.orders.iter().zip(holding.side.iter().cycle()) {
-            holding.target.add_order(side.id, order, None).await?;
+        for (order, held_queue) in statement.orders.iter().zip(holding.held_queue.iter().cycle()) {
+            holding.target.add_order(held_queue.id, order, None).await?;
         }
         if holding.policy != DdlPolicy::Replicate {
             return self.unreplicated().await;
         }
-        let Some(first) = statement.involved.first() else { return Ok(Finding::Settled) };
+        let Some(first) = statement.involved.first() else { return Ok(GateOutcome::Settled) };
         let Some(mut session) = holding.target.statements(first).await? else {
             let why = StopCode::DdlInProgress
                 .because(format!("a statement on the table is running at {}", args.target_name));
@@ -54,7 +54,7 @@ impl StatementRunner<'_> {
         };
         let record = session.record(statement.scn).await?;
         if record == Some(StatementRecord::Settled) {
-            return Ok(Finding::Settled);
+            return Ok(GateOutcome::Settled);
         }
         let outcome = if statement.is_skipped {
             StatementOutcome::Settled(Settlement::Skipped)
@@ -68,10 +68,10 @@ impl StatementRunner<'_> {
         Ok(match outcome {
             StatementOutcome::Settled(how) => {
                 self.finish(&mut *session, how).await?;
-                Finding::Settled
+                GateOutcome::Settled
             }
-            StatementOutcome::Held(hold) => Finding::Waits(hold, statement.involved.clone()),
-            StatementOutcome::Deferred(hold) => Finding::Defers(hold, statement.involved.clone()),
+            StatementOutcome::Held(hold) => GateOutcome::Waits(hold, statement.involved.clone()),
+            StatementOutcome::Deferred(hold) => GateOutcome::Defers(hold, statement.involved.clone()),
         })
     }
 
@@ -99,11 +99,11 @@ impl StatementRunner<'_> {
     }
 
     async fn store_aftermath(&self, how: Settlement) -> Result<(), TargetError> {
-        aftermath::store(self.args, (self.statement.scn, &self.statement.change), how).await
+        follow_up::store(self.args, (self.statement.scn, &self.statement.change), how).await
     }
 
     /// Handles the statement in a channel that does not replicate DDL.
-    async fn unreplicated(&self) -> Result<Finding, TargetError> {
+    async fn unreplicated(&self) -> Result<GateOutcome, TargetError> {
         let StatementRunner { args, statement, .. } = *self;
         let ddl = &statement.change.ddl;
         if !statement.is_skipped {
@@ -123,7 +123,7 @@ impl StatementRunner<'_> {
                 }
             }
         }
-        Ok(Finding::Settled)
+        Ok(GateOutcome::Settled)
     }
 
     async fn removes_nothing(&self) -> Result<bool, TargetError> {
@@ -135,7 +135,7 @@ impl StatementRunner<'_> {
         {
             return Ok(true);
         }
-        idle_drop::passes(args, &statement.change.ddl, (statement.scn, statement.time)).await
+        noop_drop::passes(args, &statement.change.ddl, (statement.scn, statement.time)).await
     }
 
     /// Handles a statement that reaches the target by another way, or came from there.
@@ -251,7 +251,8 @@ impl StatementRunner<'_> {
         if let Some(refusal) = self.reserve(session, &target.precedent).await? {
             return Ok(Some(refusal));
         }
-        let (settings, line) = (case.settings(zone_name), holding.side.as_ref().map(|side| side.id));
+        let (settings, line) =
+            (case.settings(zone_name), holding.held_queue.as_ref().map(|held_queue| held_queue.id));
         let mut refusal: Option<StatementRefusal> = None;
         for text in case.attempts(sizes) {
             refusal = None;
@@ -302,7 +303,7 @@ impl StatementRunner<'_> {
     }
 
     /// The statement's first table as the source has it now.
-    async fn look_at_source(&self) -> Result<TableLook, String> {
+    async fn look_at_source(&self) -> Result<TableAtServer, String> {
         let StatementRunner { args, holding, statement, .. } = *self;
         holding.source.look(&args.source, &statement.involved[0], statement.time).await
     }

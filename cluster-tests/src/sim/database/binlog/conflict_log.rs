@@ -1,16 +1,16 @@
 //! The model of `weft.conflict` at the site that decides conflicts by a rule. Its rows are reconstructed from
 //! the model's binlog.
 
-use weft_core::filter::referee::Ruling;
-use weft_core::filter::verdict::Verdict;
-use weft_core::key_hash::KeyHash;
-use weft_core::scn::Scn;
-use weft_core::time::Micros;
-use weft_core::version::Version;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::scn::Scn;
+use weft_core::common::time::Micros;
+use weft_core::common::version::Version;
+use weft_core::transport::filter::resolver::Ruling;
+use weft_core::transport::filter::verdict::Verdict;
 
-use super::{BinlogEvent, Logged};
+use super::{BinlogEvent, LoggedTransaction};
 use crate::sim::database::Database;
-use crate::sim::row::{Row, RowPlace};
+use crate::sim::row::{ModelRowId, Row};
 
 /// A conflict between two changes of one row. A row of None is deleted.
 #[derive(Debug, Clone, PartialEq)]
@@ -19,7 +19,7 @@ pub struct RowConflict {
     pub source: u16,
     pub scn: Scn,
     pub key: KeyHash,
-    pub place: RowPlace,
+    pub place: ModelRowId,
     pub incoming: (Version, Option<Row>),
     pub local: (Version, Option<Row>),
     pub base: Option<Version>,
@@ -53,7 +53,7 @@ pub struct ConflictLogRow<'a> {
     pub stands_for: Option<Version>,
 }
 
-impl Logged {
+impl LoggedTransaction {
     /// Whether the conflict resolver wrote this transaction.
     pub fn closes_conflicts(&self) -> bool {
         self.events

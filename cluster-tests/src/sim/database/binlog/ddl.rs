@@ -4,13 +4,13 @@
 
 use std::collections::BTreeMap;
 
-use weft_core::ddl::origin::StatementId;
-use weft_core::ddl::settlement::StatementRecord;
-use weft_core::hold::line::{LineId, SideLine, SideLines};
-use weft_core::scn::Scn;
-use weft_core::time::Micros;
+use weft_core::apply::hold::queue::{HeldQueue, HeldQueues, QueueId};
+use weft_core::capture::ddl::origin::StatementId;
+use weft_core::capture::ddl::settlement::StatementRecord;
+use weft_core::common::scn::Scn;
+use weft_core::common::time::Micros;
 
-use super::{BinlogEvent, Logged};
+use super::{BinlogEvent, LoggedTransaction};
 use crate::sim::database::{Database, SessionId};
 use crate::sim::row::{self, TableId};
 
@@ -54,10 +54,10 @@ pub struct DdlLogRow {
 #[derive(Debug, Clone, PartialEq)]
 pub enum HoldingWrite {
     DdlLog { source: u16, scn: Scn, row: Option<DdlLogRow> },
-    Line { source: u16, id: LineId, row: Option<Box<SideLine>> },
+    Line { source: u16, id: QueueId, row: Option<Box<HeldQueue>> },
 }
 
-impl Logged {
+impl LoggedTransaction {
     /// The DDL statement, if this entry of the binlog is one.
     pub fn statement(&self) -> Option<&AddIndex> {
         if let [BinlogEvent::Statement(statement)] = &self.events[..] { Some(statement) } else { None }
@@ -72,7 +72,7 @@ impl Database {
 
     /// The numbers of the indexes that were added to the table, in ascending order.
     pub fn added_indexes(&self, table: TableId) -> Vec<u64> {
-        let statements = self.binlog.iter().filter_map(Logged::statement);
+        let statements = self.binlog.iter().filter_map(LoggedTransaction::statement);
         let mut numbers: Vec<u64> =
             statements.filter(|one| one.table == table).map(|one| one.number).collect();
         numbers.sort_unstable();
@@ -105,7 +105,7 @@ impl Database {
     }
 
     /// The held-table queues of the direction from this source, oldest first.
-    pub fn side_lines(&self, of_source: u16) -> SideLines {
+    pub fn side_lines(&self, of_source: u16) -> HeldQueues {
         let mut rows = BTreeMap::new();
         for write in self.holding_writes() {
             if let HoldingWrite::Line { source, id, row } = write
@@ -114,11 +114,11 @@ impl Database {
                 rows.insert(*id, row.as_deref());
             }
         }
-        SideLines(rows.into_values().flatten().cloned().collect())
+        HeldQueues(rows.into_values().flatten().cloned().collect())
     }
 
     /// Deletes the marks of a queue that has ended.
-    pub fn drop_line_marks(&mut self, source: u16, line: LineId) {
+    pub fn drop_line_marks(&mut self, source: u16, line: QueueId) {
         self.marks.retain(|of, _| (of.source, of.line) != (source, Some(line)));
     }
 

@@ -1,9 +1,9 @@
 //! Encodes the model's writes to `weft.ddl`, `weft.line` and `weft.conflict` as binlog events.
 
-use weft_core::binlog::event::EventType;
-use weft_core::filter::referee::Ruling;
-use weft_core::key_hash::KeyHash;
-use weft_core::version::Version;
+use weft_core::capture::binlog::event::EventType;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::common::version::Version;
+use weft_core::transport::filter::resolver::Ruling;
 
 use super::{Head, LONGLONG, SHORT, VARCHAR, rows, table_map};
 

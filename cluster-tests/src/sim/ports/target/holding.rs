@@ -8,29 +8,29 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_actors::ports::holding::{HoldingTarget, StatementSession};
 use weft_actors::ports::{Target, TargetError};
-use weft_core::catalog::TableVersion;
-use weft_core::channel::recovery::StoredWatermark;
-use weft_core::ddl::origin::StatementId;
-use weft_core::delivery::Delivery;
-use weft_core::hold::line::{LineId, LineOrder, SideLine};
-use weft_core::hold::regroup::{LineAt, LineMarks, Regroup, joined};
-use weft_core::hold::ties::ForeignKeyGraph;
-use weft_core::mark::{Epoch, Mark};
-use weft_core::scn::Scn;
-use weft_core::sink::step::Isolation;
-use weft_core::tables::{NameCase, TableName};
-use weft_core::time::Micros;
+use weft_core::apply::applier::step::Isolation;
+use weft_core::apply::hold::queue::{HeldQueue, QueueId, QueueOrder};
+use weft_core::apply::hold::regroup::{QueueAt, QueueMarks, Regroup, joined};
+use weft_core::apply::hold::ties::ForeignKeyGraph;
+use weft_core::capture::ddl::origin::StatementId;
+use weft_core::capture::mark::{Epoch, Mark};
+use weft_core::common::catalog::TableVersion;
+use weft_core::common::scn::Scn;
+use weft_core::common::tables::{NameCase, TableName};
+use weft_core::common::time::Micros;
+use weft_core::transport::channel::recovery::StoredWatermark;
+use weft_core::transport::delivery::Delivery;
 
 use super::ModelTarget;
 use crate::sim::coverage::{Situation, saw, saw_if};
 use crate::sim::database::ddl::HoldingWrite;
-use crate::sim::database::{BinlogEvent, Database, Denied, MarkId};
+use crate::sim::database::{BinlogEvent, Database, MarkId, StatementFailure};
 use crate::sim::instance::ModelServer;
 use crate::sim::mutation::Mutation;
 use crate::sim::ports::ddl::{ModelDdlSession, accounted_for, table_id};
 
 /// The marks of all shards of the main line (`None`) or of a held-table queue.
-type MarksOfLine<'a> = (Option<LineId>, &'a [(u16, Mark)]);
+type MarksOfLine<'a> = (Option<QueueId>, &'a [(u16, Mark)]);
 
 fn has_moved() -> TargetError {
     TargetError::Fenced("another owner has changed the marks".into())
@@ -41,9 +41,9 @@ impl ModelTarget {
     fn shut_out(
         &self,
         database: &mut Database,
-        line: Option<LineId>,
+        line: Option<QueueId>,
         stored: &StoredWatermark,
-    ) -> Result<LineMarks, TargetError> {
+    ) -> Result<QueueMarks, TargetError> {
         let mut marks = Vec::new();
         for shard in 0..self.way.setup.shards {
             let of = MarkId { line, ..self.mark_id(shard) };
@@ -53,10 +53,10 @@ impl ModelTarget {
             database.kill_owner(of);
             marks.push((shard, database.marks[&of].mark().unnamed()));
         }
-        Ok(LineMarks { epoch: stored.epoch, marks })
+        Ok(QueueMarks { epoch: stored.epoch, marks })
     }
 
-    fn line_write(&self, id: LineId, row: Option<SideLine>) -> BinlogEvent {
+    fn line_write(&self, id: QueueId, row: Option<HeldQueue>) -> BinlogEvent {
         BinlogEvent::Holding(HoldingWrite::Line { source: self.source_id(), id, row: row.map(Box::new) })
     }
 
@@ -69,7 +69,7 @@ impl ModelTarget {
         lines: Vec<BinlogEvent>,
     ) -> Result<(), TargetError> {
         let (session, now) = (database.connect(), self.way.instance.now());
-        let write = |database: &mut Database| -> Result<(), Denied> {
+        let write = |database: &mut Database| -> Result<(), StatementFailure> {
             database.begin(session, Isolation::ReadCommitted, now)?;
             for &(line, of_shards) in marks {
                 for (shard, mark) in of_shards {
@@ -97,13 +97,13 @@ impl ModelTarget {
         match regroup {
             Regroup::Part { tables, why, .. } if tables.is_empty() => Err(TargetError::Refused(why)),
             Regroup::Part { main, tables, held_at, why, orders } => {
-                let LineMarks { epoch: before, marks } = self.shut_out(database, None, &main)?.with(&main);
+                let QueueMarks { epoch: before, marks } = self.shut_out(database, None, &main)?.with(&main);
                 let epoch = before.raised(self.way.instance.now());
-                let (id, mut of_side) = (LineId(epoch.0), marks.clone());
+                let (id, mut of_side) = (QueueId(epoch.0), marks.clone());
                 if self.way.setup.has(Mutation::LateQueues) {
                     of_side.iter_mut().for_each(|(_, mark)| mark.skip_to(held_at));
                 }
-                let line = SideLine { id, tables, begins: of_side[0].1.watermark, held_at, why, orders };
+                let line = HeldQueue { id, tables, begins: of_side[0].1.watermark, held_at, why, orders };
                 let both = [(None, marks.as_slice()), (Some(id), of_side.as_slice())];
                 self.store(database, epoch, &both, vec![self.line_write(id, Some(line))])?;
                 saw(Situation::TablesHeld);
@@ -116,8 +116,8 @@ impl ModelTarget {
     fn join(
         &self,
         database: &mut Database,
-        (id, stored): (LineId, StoredWatermark),
-        into: &LineAt,
+        (id, stored): (QueueId, StoredWatermark),
+        into: &QueueAt,
     ) -> Result<Option<Epoch>, TargetError> {
         let of_from = self.shut_out(database, Some(id), &stored)?;
         let of_into = self.shut_out(database, into.line, &into.stored)?;
@@ -139,7 +139,7 @@ impl ModelTarget {
 }
 
 impl HoldingTarget for ModelTarget {
-    fn side(&self, line: LineId) -> Arc<dyn Target> {
+    fn held_queue(&self, line: QueueId) -> Arc<dyn Target> {
         Arc::new(ModelTarget {
             way: self.way.clone(),
             source: self.source,
@@ -164,8 +164,8 @@ impl HoldingTarget for ModelTarget {
 
     fn add_order<'a>(
         &'a self,
-        line: LineId,
-        order: &'a LineOrder,
+        line: QueueId,
+        order: &'a QueueOrder,
         _: Option<(Scn, &'a str)>,
     ) -> BoxFuture<'a, Result<(), TargetError>> {
         let add = move |server: &mut ModelServer| -> Result<(), TargetError> {

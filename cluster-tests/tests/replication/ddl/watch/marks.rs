@@ -6,7 +6,7 @@ use cluster_tests::servers::{Flavour, Server};
 use cluster_tests::wait::wait_until;
 use weft_actors::ports::SourceWriter;
 use weft_actors::status::{ChannelState, StatusReport};
-use weft_core::unverified::{Doubt, DoubtCause};
+use weft_core::common::unverified::{Doubt, DoubtCause};
 use weft_mysql::source::ServerSource;
 
 use super::wait_found;

@@ -1,7 +1,7 @@
 //! The concurrent cases of the manual, between the two ends of each topology, in many orders of delivery.
 
-use weft_core::cascade::ReferentialAction::{Cascade, SetNull};
-use weft_core::filter::verdict::Verdict;
+use weft_core::transport::cascade::ReferentialAction::{Cascade, SetNull};
+use weft_core::transport::filter::verdict::Verdict;
 
 use super::server::ModelServer;
 use super::{TOPOLOGIES, TwoWayWorld, keys_with};

@@ -1,7 +1,7 @@
 //! A server that checks foreign keys and cascades, for the statements of applications.
 
-use weft_core::binlog::rows::NO_FOREIGN_KEY_CHECKS;
-use weft_core::cascade::{CascadeKey, ReferentialAction};
+use weft_core::capture::binlog::rows::NO_FOREIGN_KEY_CHECKS;
+use weft_core::transport::cascade::{CascadeKey, ReferentialAction};
 
 use crate::cascades::database::{ModelChange, ModelDatabase, place_of, values_of, with_values};
 use crate::cascades::source::{LOGS_CASCADES, LoggedChange};

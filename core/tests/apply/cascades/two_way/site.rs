@@ -4,33 +4,35 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
-use weft_core::binlog::format::Format;
-use weft_core::binlog::pack::{self, MapHead};
-use weft_core::binlog::rows::{NO_FOREIGN_KEY_CHECKS, RowsKind};
-use weft_core::binlog::table_map::TableMap;
-use weft_core::binlog::write::{mysql_format, row_event};
-use weft_core::buffer::frame;
-use weft_core::cascade::{CascadeGraph, CascadeKey, CascadeStep, ChildChange};
-use weft_core::catalog::{CatalogId, Column, TableVersion};
-use weft_core::channel::runs::ShardRuns;
-use weft_core::delivery::{Delivery, Unit};
-use weft_core::filter::verdict::Verdict;
-use weft_core::flavour::Flavour;
-use weft_core::instance::InstanceId;
-use weft_core::ledger::answers::room_mark;
-use weft_core::ledger::{Ledger, LedgerView};
-use weft_core::mark::{Carried, Mark};
-use weft_core::repair::LedgerTimes;
-use weft_core::scn::{LogPosition, Scn};
-use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase};
-use weft_core::sink::merge::{Derivations, HeldRow, HeldTable};
-use weft_core::sink::step::{Found, LockBy, LockRow, Outcome, ReadRow, RowSeen, Step};
-use weft_core::stamp::{Naming, Resolved, Scanner, finish, max_known, stamp_merging, stamp_time};
-use weft_core::tables::{TableFilter, TableName};
-use weft_core::time::Micros;
-use weft_core::transaction::note::RowNote;
-use weft_core::transaction::{Body, Transaction, TransactionHeader};
-use weft_core::version::Version;
+use weft_core::apply::applier::batch::{Apply, ApplyConfig, Batcher, MarkBase};
+use weft_core::apply::applier::merge::{Derivations, TargetRow, TargetRowLayout};
+use weft_core::apply::applier::step::{Found, LockBy, LockRow, Outcome, ReadRow, RowSeen, Step};
+use weft_core::apply::repair::LedgerTimes;
+use weft_core::capture::binlog::format::Format;
+use weft_core::capture::binlog::pack::{self, MapHead};
+use weft_core::capture::binlog::rows::{NO_FOREIGN_KEY_CHECKS, RowsKind};
+use weft_core::capture::binlog::table_map::TableMap;
+use weft_core::capture::binlog::write::{mysql_format, row_event};
+use weft_core::capture::buffer::frame;
+use weft_core::capture::ledger::compensations::room_mark;
+use weft_core::capture::ledger::{Ledger, LedgerView};
+use weft_core::capture::mark::{Carried, Mark};
+use weft_core::capture::stamp::{
+    MarkVersions, Resolved, Scanner, finish, max_known, stamp_merging, stamp_time,
+};
+use weft_core::common::catalog::{CatalogId, Column, TableVersion};
+use weft_core::common::flavour::Flavour;
+use weft_core::common::instance::InstanceId;
+use weft_core::common::scn::{LogPosition, Scn};
+use weft_core::common::tables::{TableFilter, TableName};
+use weft_core::common::time::Micros;
+use weft_core::common::transaction::note::RowNote;
+use weft_core::common::transaction::{Body, Transaction, TransactionHeader};
+use weft_core::common::version::Version;
+use weft_core::transport::cascade::{CascadeGraph, CascadeKey, CascadeStep, ChildChange};
+use weft_core::transport::channel::runs::ShardRuns;
+use weft_core::transport::delivery::{Delivery, Unit};
+use weft_core::transport::filter::verdict::Verdict;
 
 use super::server::ModelServer;
 use crate::cascades::database::{ModelChange, ModelDatabase, ModelRow, TABLES, WriteError, place_of};
@@ -172,20 +174,24 @@ impl ModelSite {
         let mut scanner = Scanner::new("sh.main")
             .merging(Vec::from_iter(self.merges.then(|| TableFilter::new(["shop.*"]))));
         let scanned = scanner.scan(&Bytes::from(events), &format, 0, &mut resolve).expect("our own");
-        let (mut rows, marks, ledger, naming) =
-            (scanned.rows, &scanned.marks, &mut self.ledger, &mut Naming::default());
-        let time =
-            stamp_time(commit_time, None, max_known(&rows, marks, &mut Naming::default(), ledger), ledger)
-                .time;
+        let (mut rows, marks, ledger, mark_versions) =
+            (scanned.rows, &scanned.marks, &mut self.ledger, &mut MarkVersions::default());
+        let time = stamp_time(
+            commit_time,
+            None,
+            max_known(&rows, marks, &mut MarkVersions::default(), ledger),
+            ledger,
+        )
+        .time;
         stamp_merging(
             &mut rows,
             marks,
-            naming,
+            mark_versions,
             ledger,
             Version::new(time, self.id),
             (&scanned.merged, &scanned.raw),
         );
-        finish(&mut rows, naming, ledger);
+        finish(&mut rows, mark_versions, ledger);
         let (scn, format) = (scn(self.log.len() as u64 + 1), CatalogId(TABLES.len() as u32));
         let header =
             TransactionHeader { scn, server_id: 1, gtid: None, commit_time, format, body: Body::Rows(rows) };
@@ -326,7 +332,7 @@ impl Written {
         if request.by != LockBy::Reading {
             return Found::Yes;
         }
-        let held = HeldTable {
+        let held = TargetRowLayout {
             version: TableVersion::clone(&TABLES[table].version),
             map: TABLES[table].map.clone(),
             flavour: Flavour::MySql,
@@ -334,7 +340,7 @@ impl Written {
             converts: false,
             derivations: Derivations::default(),
         };
-        Found::Row(HeldRow { table: Arc::new(held), image: TABLES[table].image(row) })
+        Found::Row(TargetRow { table: Arc::new(held), image: TABLES[table].image(row) })
     }
 
     fn compare(&self, read: &ReadRow) -> RowSeen {

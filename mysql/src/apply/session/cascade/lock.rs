@@ -4,24 +4,24 @@
 
 use std::sync::Arc;
 
-use weft_core::binlog::pack;
-use weft_core::binlog::value::Value;
-use weft_core::cascade::{CascadeRow, CascadeRows, ChildChange, ChildQuery};
-use weft_core::catalog::sql_type::SqlType;
-use weft_core::catalog::system::is_shown;
-use weft_core::catalog::{ADDRESSES, Column, TableVersion};
-use weft_core::flavour::Flavour;
-use weft_core::sink::fit::ColumnFit;
-use weft_core::unverified::DoubtCause;
+use weft_core::apply::applier::fit::ColumnFit;
+use weft_core::capture::binlog::pack;
+use weft_core::capture::binlog::value::Value;
+use weft_core::common::catalog::sql_type::SqlType;
+use weft_core::common::catalog::system::is_shown;
+use weft_core::common::catalog::{ADDRESSES, Column, TableVersion};
+use weft_core::common::flavour::Flavour;
+use weft_core::common::unverified::DoubtCause;
+use weft_core::transport::cascade::{CascadeRow, CascadeRows, ChildChange, ChildQuery};
 
 use super::{ChildLayout, layout, places_of};
 use crate::apply::TargetOptions;
 use crate::apply::errors::StepFailure;
-use crate::apply::session::{TargetSession, doubts, names};
+use crate::apply::session::{TargetSession, column_names, unverified_marks};
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KeyColumn, text_literal};
 use crate::apply::values::{decode, key_literal, printed_values, row_number};
-use crate::ask::row_by_row;
+use crate::checked_query::row_by_row;
 
 /// What becomes of one column of a child's foreign key.
 #[derive(Clone, Copy)]
@@ -48,7 +48,7 @@ pub(super) async fn children(
     let shape = session.shape(&key.child).await?;
     session.cascades.require_same(&options, &shape)?;
     let parent = match parents.is_logged {
-        true => names::at_target(session, &parents.table, parents.time).await?,
+        true => column_names::at_target(session, &parents.table, parents.time).await?,
         false => Arc::clone(&parents.table),
     };
     let list = ParentList::of(&options, query, &parent, &shape)?;
@@ -73,7 +73,7 @@ pub(super) async fn children(
     let statement = sql::select(session.dialect, &what, &key.child, &by, &list.literals);
     let doing = format!("locking rows of {}", key.child);
     session.fits_packet(&statement, &doing)?;
-    session.send_ahead().await?;
+    session.run_deferred().await?;
     let failed = |error| options.failure(&error, &doing);
     let mut answer = row_by_row(&mut session.conn, statement).await.map_err(failed)?;
     while !found.is_full()
@@ -96,7 +96,7 @@ pub(super) async fn children(
     if options.by_version
         && (shape.table.is_keyless() && key.acts() && !found.is_empty() || is_kept && found.is_full())
     {
-        doubts::mark(session, DoubtCause::CascadesUncertain, &key.child).await?;
+        unverified_marks::mark(session, DoubtCause::CascadesUncertain, &key.child).await?;
     }
     Ok(Arc::new(found))
 }

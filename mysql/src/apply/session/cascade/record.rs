@@ -4,19 +4,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use weft_core::binlog::value::Value;
-use weft_core::cascade::{CascadeKey, CascadeRows, ChildWrite};
-use weft_core::catalog::is_same_column;
-use weft_core::filter::verdict::Verdict;
-use weft_core::key::TableKeys;
-use weft_core::key_hash::KeyHash;
-use weft_core::sink::fit::ColumnFit;
+use weft_core::apply::applier::fit::ColumnFit;
+use weft_core::capture::binlog::value::Value;
+use weft_core::capture::key::TableKeys;
+use weft_core::common::catalog::is_same_column;
+use weft_core::common::key_hash::KeyHash;
+use weft_core::transport::cascade::{CascadeKey, CascadeRows, ChildWrite};
+use weft_core::transport::filter::verdict::Verdict;
 
 use super::places_of;
 use crate::apply::errors::StepFailure;
 use crate::apply::json;
 use crate::apply::orphan_log::lacks_parent;
-use crate::apply::session::{TargetSession, names};
+use crate::apply::session::{TargetSession, column_names};
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KEYS_MAX, KeyColumn, text_literal};
 use crate::apply::values::{decode, key_literal, literal, row_number};
@@ -70,7 +70,7 @@ async fn may_lack_parents(
     if !rows.is_logged || options.merges {
         return Ok(all.collect());
     }
-    let table = names::at_target(session, &rows.table, rows.time).await?;
+    let table = column_names::at_target(session, &rows.table, rows.time).await?;
     if !table.images_fit(&shape.table) {
         return Ok(all.collect());
     }
@@ -130,7 +130,7 @@ async fn read(
 ) -> Result<Vec<(KeyHash, String)>, StepFailure> {
     let options = Arc::clone(&session.options);
     let table = match rows.is_logged {
-        true => names::at_target(session, &rows.table, rows.time).await?,
+        true => column_names::at_target(session, &rows.table, rows.time).await?,
         false => Arc::clone(&rows.table),
     };
     let columns =

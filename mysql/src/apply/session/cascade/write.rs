@@ -5,17 +5,17 @@
 
 use std::sync::Arc;
 
-use weft_core::binlog::value::Value;
-use weft_core::cascade::{CascadeRow, ChildWrite};
-use weft_core::catalog::system::is_shown;
-use weft_core::catalog::{Column, TableVersion};
-use weft_core::stop::StopCode;
-use weft_core::tables::quote;
+use weft_core::capture::binlog::value::Value;
+use weft_core::common::catalog::system::is_shown;
+use weft_core::common::catalog::{Column, TableVersion};
+use weft_core::common::stop::StopCode;
+use weft_core::common::tables::quote;
+use weft_core::transport::cascade::{CascadeRow, ChildWrite};
 
 use super::{layout, places_of};
 use crate::apply::TargetOptions;
 use crate::apply::errors::StepFailure;
-use crate::apply::session::{TargetSession, doubts, row_events};
+use crate::apply::session::{TargetSession, row_events, unverified_marks};
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KEYS_MAX};
 use crate::apply::values::{decode, literal};
@@ -62,7 +62,7 @@ fn takes_events(session: &TargetSession, write: &ChildWrite, shape: &Shape) -> b
 async fn by_sql(session: &mut TargetSession, write: &ChildWrite, shape: &Shape) -> Result<(), StepFailure> {
     let (options, table) = (Arc::clone(&session.options), &*write.rows.table);
     let event = if write.rows().any(|row| row.after.is_some()) { "UPDATE" } else { "DELETE" };
-    doubts::mark_if_fired_by(session, event, &table.name).await?;
+    unverified_marks::mark_if_fired_by(session, event, &table.name).await?;
     let by = match table.is_keyless() {
         true => places_of(&options, &write.key, table, &write.key.columns)?,
         false => table.primary_key.iter().map(|at| usize::from(*at)).collect(),
@@ -90,7 +90,7 @@ async fn by_sql(session: &mut TargetSession, write: &ChildWrite, shape: &Shape) 
                 session.dialect,
                 &table.name,
                 &key,
-                (&columns, &shape.follow_clock),
+                (&columns, &shape.on_update_columns),
                 &literals,
             ),
         });

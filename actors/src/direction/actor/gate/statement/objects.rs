@@ -1,16 +1,16 @@
-//! Fetches the facts about a statement on a [stored object](weft_core::ddl::objects), and runs it at the target.
+//! Fetches the facts about a statement on a [stored object](weft_core::capture::ddl::objects), and runs it at the target.
 
-use weft_core::binlog::settings::SessionSettings;
-use weft_core::ddl::objects::definition::ObjectLook;
-use weft_core::ddl::objects::history::ObjectHistory;
-use weft_core::ddl::objects::signature::sign;
-use weft_core::ddl::objects::statement::ObjectStatement;
-use weft_core::ddl::settlement::{Settlement, StatementRecord};
-use weft_core::hold::settle::{
+use weft_core::apply::hold::settle::{
     ObjectOutcome, StatementOutcome, StatementRefusal, object_question, trigger_outcome,
 };
-use weft_core::stop::StopCode;
-use weft_core::tables::TableName;
+use weft_core::capture::binlog::settings::SessionSettings;
+use weft_core::capture::ddl::objects::definition::ObjectListing;
+use weft_core::capture::ddl::objects::history::ObjectHistory;
+use weft_core::capture::ddl::objects::signature::sign;
+use weft_core::capture::ddl::objects::statement::ObjectStatement;
+use weft_core::capture::ddl::settlement::{Settlement, StatementRecord};
+use weft_core::common::stop::StopCode;
+use weft_core::common::tables::TableName;
 
 use super::StatementRunner;
 use crate::direction::fence::fence;
@@ -78,7 +78,7 @@ impl StatementRunner<'_> {
         &self,
         session: &mut dyn StatementSession,
         object: &ObjectStatement,
-        (target, history): (&ObjectLook, &ObjectHistory),
+        (target, history): (&ObjectListing, &ObjectHistory),
     ) -> Result<Option<ObjectOutcome>, TargetError> {
         if self.holding.two_way {
             let accounted = session.accounted(history.ids(&object.objects)).await?;
@@ -101,7 +101,7 @@ impl StatementRunner<'_> {
         &self,
         object: &ObjectStatement,
         table: &TableName,
-        target: &ObjectLook,
+        target: &ObjectListing,
     ) -> Option<ObjectOutcome> {
         let StatementRunner { args, holding, statement, .. } = *self;
         let source = match holding.source.objects(&args.source, &object_question(object)).await {
@@ -139,12 +139,12 @@ impl StatementRunner<'_> {
         sign(&mut settings, Some(statement.id));
         let before = session.objects(&object_question(object)).await?.digest();
         let text = object.text();
-        let line = holding.side.as_ref().map(|side| side.id);
+        let line = holding.held_queue.as_ref().map(|held_queue| held_queue.id);
         session.begin(self.entry(&text), &before, (line, epoch)).await?;
         session.run(self.entry(&text), schema, &settings).await
     }
 
-    async fn has_objects_of_source(&self, object: &ObjectStatement, target: &ObjectLook) -> bool {
+    async fn has_objects_of_source(&self, object: &ObjectStatement, target: &ObjectListing) -> bool {
         let source = self.holding.source.objects(&self.args.source, &object_question(object)).await;
         source.is_ok_and(|source| source.has_same_objects(target))
     }

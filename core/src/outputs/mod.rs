@@ -1,0 +1,15 @@
+//! Delivers captured changes to programs and native replicas.
+//!
+//! Each module imports only those above it in this table.
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | [`feed`] | Typed changes and their encoding, for feed readers and sinks. |
+//! | [`archive`] | Binlog files as their servers wrote them. |
+//! | [`serve`] | Dumps of the archive for replicas and other binlog clients. |
+//! | [`trace`] | Follows one transaction through all sites. |
+
+pub mod archive;
+pub mod feed;
+pub mod serve;
+pub mod trace;

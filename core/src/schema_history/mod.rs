@@ -1,6 +1,0 @@
-//! Queries on an instance's catalog, which is its schema history: how a table was defined at an SCN, whether
-//! it existed, and which types its columns had.
-
-pub mod at;
-pub mod seen;
-pub mod types;

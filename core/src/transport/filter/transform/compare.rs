@@ -1,0 +1,327 @@
+//! Compares a column's values with a literal from a `where` condition, exactly as the server would.
+
+use std::cmp::Ordering;
+
+use super::parse::Literal;
+use crate::capture::binlog::decimal;
+use crate::capture::binlog::image::*;
+use crate::capture::binlog::value::Value;
+use crate::capture::key::collation;
+use crate::common::byte_cursor::Malformed;
+use crate::common::catalog::Column;
+use crate::common::charset;
+use crate::common::charset::BINARY;
+use crate::common::time::days_since_1970;
+
+/// Why a column cannot be compared with a literal.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum NotComparable {
+    #[error("its type is not supported in a condition")]
+    Type,
+    #[error("compare it with a number, written without quotes")]
+    NumberWanted,
+    #[error("compare it with a string in single quotes")]
+    TextWanted,
+    #[error("compare a YEAR column with a whole number from 1000 to 9999")]
+    YearWanted,
+    #[error("compare it with a value of the form {0}")]
+    MomentWanted(&'static str),
+    #[error("strings can be compared only with =, <> and IN")]
+    TextIsNotOrdered,
+    #[error("Weft cannot compare strings exactly in its collation (id {0})")]
+    Collation(u16),
+    #[error(
+        "in its collation (id {0}), a string in a condition may contain only ASCII letters, digits, spaces \
+         and the characters -_.,:"
+    )]
+    Characters(u16),
+}
+
+/// A literal, ready to be compared.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Comparand {
+    Number(ExactDecimal),
+    Double(f64),
+    /// The collation key of a string in the column's collation.
+    Weights(Vec<u8>),
+    Bytes(Vec<u8>),
+    /// Year, month, day, hour, minute, second, microsecond.
+    Moment([u32; 7]),
+    /// Microseconds.
+    Span(i64),
+}
+
+/// An exact decimal number without needless zeros.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct ExactDecimal {
+    negative: bool,
+    whole: String,
+    decimals: String,
+}
+
+impl ExactDecimal {
+    /// Parses an optional minus sign, digits, and an optional fraction.
+    fn new(text: &str) -> ExactDecimal {
+        let (sign, digits) = text.strip_prefix('-').map_or((false, text), |digits| (true, digits));
+        let (whole, decimals) = digits.split_once('.').unwrap_or((digits, ""));
+        let (whole, decimals) = (whole.trim_start_matches('0'), decimals.trim_end_matches('0'));
+        let zero = whole.is_empty() && decimals.is_empty();
+        ExactDecimal { negative: sign && !zero, whole: whole.to_owned(), decimals: decimals.to_owned() }
+    }
+}
+
+impl Ord for ExactDecimal {
+    fn cmp(&self, other: &ExactDecimal) -> Ordering {
+        let size = |number: &ExactDecimal| number.whole.len();
+        let magnitude = size(self)
+            .cmp(&size(other))
+            .then_with(|| self.whole.cmp(&other.whole))
+            .then_with(|| self.decimals.cmp(&other.decimals));
+        match (self.negative, other.negative) {
+            (false, true) => Ordering::Greater,
+            (true, false) => Ordering::Less,
+            (false, false) => magnitude,
+            (true, true) => magnitude.reverse(),
+        }
+    }
+}
+
+impl PartialOrd for ExactDecimal {
+    fn partial_cmp(&self, other: &ExactDecimal) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Comparand {
+    /// Returns `None` for NULL, which compares with nothing. `ordered` means that the operator is not just a
+    /// test for equality.
+    pub fn new(
+        column: &Column,
+        literal: &Literal,
+        ordered: bool,
+    ) -> Result<Option<Comparand>, NotComparable> {
+        let number = || match literal {
+            Literal::Number(text) => Ok(text.as_str()),
+            _ => Err(NotComparable::NumberWanted),
+        };
+        let text = || match literal {
+            Literal::Text(text) => Ok(text.as_str()),
+            _ => Err(NotComparable::TextWanted),
+        };
+        let kind = ComparisonKind::of(column)?;
+        if *literal == Literal::Null {
+            return Ok(None);
+        }
+        Ok(Some(match kind {
+            ComparisonKind::Exact => Comparand::Number(ExactDecimal::new(number()?)),
+            ComparisonKind::Double => {
+                Comparand::Double(number()?.parse().map_err(|_| NotComparable::NumberWanted)?)
+            }
+            ComparisonKind::Year => match number()?.parse::<u16>() {
+                Ok(1000..=9999) => Comparand::Number(ExactDecimal::new(number()?)),
+                _ => return Err(NotComparable::YearWanted),
+            },
+            ComparisonKind::Text if ordered => {
+                text()?;
+                return Err(NotComparable::TextIsNotOrdered);
+            }
+            ComparisonKind::Text => Comparand::Weights(weights(column.collation, text()?)?),
+            ComparisonKind::Bytes => Comparand::Bytes(text()?.as_bytes().to_vec()),
+            ComparisonKind::Moment => {
+                const FORMS: &str = "'YYYY-MM-DD' or 'YYYY-MM-DD HH:MM:SS'";
+                Comparand::Moment(moment(text()?).ok_or(NotComparable::MomentWanted(FORMS))?)
+            }
+            ComparisonKind::Span => {
+                Comparand::Span(span(text()?).ok_or(NotComparable::MomentWanted("'HH:MM:SS'"))?)
+            }
+        }))
+    }
+
+    /// Compares the value with the literal. Returns `None` if the value is NULL.
+    ///
+    /// # Errors
+    /// The value cannot be read.
+    pub fn order(&self, column: &Column, value: &Value<'_>) -> Result<Option<Ordering>, Malformed> {
+        if matches!(value, Value::Null) {
+            return Ok(None);
+        }
+        let order = match self {
+            Comparand::Number(number) => exact(value)?.map(|value| value.cmp(number)),
+            Comparand::Double(number) => double(value).and_then(|value| value.partial_cmp(number)),
+            Comparand::Weights(weights) => text_of(column, value)
+                .and_then(|text| collation::collation_key(column.collation, text))
+                .map(|value| value.cmp(weights)),
+            Comparand::Bytes(bytes) => bytes_of(column, value).map(|value| value.as_slice().cmp(bytes)),
+            Comparand::Moment(moment) => moment_of(value).map(|value| value.cmp(moment)),
+            Comparand::Span(span) => span_of(value).map(|value| value.cmp(span)),
+        };
+        order.map(Some).ok_or(Malformed::Short { what: "value of a column in a condition" })
+    }
+}
+
+/// How the values of a column are compared.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ComparisonKind {
+    Exact,
+    Double,
+    Year,
+    Text,
+    Bytes,
+    Moment,
+    Span,
+}
+
+impl ComparisonKind {
+    fn of(column: &Column) -> Result<ComparisonKind, NotComparable> {
+        let told = column.column_type.as_deref().unwrap_or_default();
+        Ok(match real_type(column.type_code, column.meta) {
+            TINY | SHORT | INT24 | LONG | LONGLONG | NEWDECIMAL => ComparisonKind::Exact,
+            FLOAT | DOUBLE => ComparisonKind::Double,
+            YEAR => ComparisonKind::Year,
+            DATE | NEWDATE | DATETIME | DATETIME2 => ComparisonKind::Moment,
+            TIME | TIME2 => ComparisonKind::Span,
+            // UUID and INET columns are logged as binary strings, but do not compare like those.
+            STRING if column.collation == BINARY && !told.starts_with("binary") => {
+                return Err(NotComparable::Type);
+            }
+            VARCHAR | VAR_STRING | STRING | TINY_BLOB | BLOB | MEDIUM_BLOB | LONG_BLOB => {
+                match column.collation {
+                    0 => return Err(NotComparable::Type),
+                    BINARY => ComparisonKind::Bytes,
+                    id if collation::supported(id) => ComparisonKind::Text,
+                    id => return Err(NotComparable::Collation(id)),
+                }
+            }
+            ENUM if !column.labels.is_empty() => match column.collation {
+                0 | BINARY => return Err(NotComparable::Type),
+                id if collation::supported(id) => ComparisonKind::Text,
+                id => return Err(NotComparable::Collation(id)),
+            },
+            _ => return Err(NotComparable::Type),
+        })
+    }
+}
+
+/// The literal's collation key, provided that the text has the same bytes in the column's character set.
+fn weights(id: u16, text: &str) -> Result<Vec<u8>, NotComparable> {
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b" -_.,:".contains(&byte);
+    let taken = match charset::of_collation(id).unwrap_or_default() {
+        "utf8mb4" => true,
+        "utf8mb3" => text.chars().all(|c| c.len_utf8() < 4),
+        "ucs2" | "utf16" | "utf16le" | "utf32" | "" => false,
+        _ => text.bytes().all(plain),
+    };
+    if !taken {
+        return Err(NotComparable::Characters(id));
+    }
+    collation::collation_key(id, text.as_bytes()).ok_or(NotComparable::Collation(id))
+}
+
+fn exact(value: &Value<'_>) -> Result<Option<ExactDecimal>, Malformed> {
+    Ok(Some(ExactDecimal::new(&match *value {
+        Value::Int(number) => number.to_string(),
+        Value::UInt(number) => number.to_string(),
+        Value::Year(year) => year.to_string(),
+        Value::Decimal { packed, precision, scale } => {
+            let mut text = String::new();
+            decimal::write_text(&mut text, packed, precision, scale)?;
+            text
+        }
+        _ => return Ok(None),
+    })))
+}
+
+fn double(value: &Value<'_>) -> Option<f64> {
+    match *value {
+        Value::Float(number) => Some(f64::from(number)),
+        Value::Double(number) => Some(number),
+        _ => None,
+    }
+}
+
+/// The text of a character or ENUM column, in its character set (labels of ENUMs are UTF-8).
+fn text_of<'a>(column: &'a Column, value: &Value<'a>) -> Option<&'a [u8]> {
+    match *value {
+        Value::Bytes(bytes) if column.type_code == STRING => {
+            // The trailing spaces of a CHAR are not part of its value, whatever its collation.
+            let end = bytes.iter().rposition(|byte| *byte != b' ').map_or(0, |last| last + 1);
+            Some(&bytes[..end])
+        }
+        Value::Bytes(bytes) => Some(bytes),
+        Value::Enum(0) => Some(b""),
+        Value::Enum(index) => column.labels.get(usize::from(index) - 1).map(String::as_bytes),
+        _ => None,
+    }
+}
+
+/// The bytes of a binary column, with the zeros that the server cuts off the end of a BINARY.
+fn bytes_of(column: &Column, value: &Value<'_>) -> Option<Vec<u8>> {
+    let Value::Bytes(bytes) = *value else { return None };
+    let mut bytes = bytes.to_vec();
+    if column.type_code == STRING {
+        bytes.resize(bytes.len().max(string_max_bytes(column.meta)), 0);
+    }
+    Some(bytes)
+}
+
+fn moment_of(value: &Value<'_>) -> Option<[u32; 7]> {
+    Some(match *value {
+        Value::Date { year, month, day } => [year.into(), month.into(), day.into(), 0, 0, 0, 0],
+        Value::DateTime { year, month, day, hour, minute, second, micros, .. } => {
+            [year.into(), month.into(), day.into(), hour.into(), minute.into(), second.into(), micros]
+        }
+        _ => return None,
+    })
+}
+
+fn span_of(value: &Value<'_>) -> Option<i64> {
+    let Value::Time { negative, hours, minutes, seconds, micros, .. } = *value else { return None };
+    let seconds = (i64::from(hours) * 60 + i64::from(minutes)) * 60 + i64::from(seconds);
+    let total = seconds * 1_000_000 + i64::from(micros);
+    Some(if negative { -total } else { total })
+}
+
+/// Reads `YYYY-MM-DD` with or without ` HH:MM:SS[.ffffff]`. Returns None for zero dates and invalid dates.
+fn moment(text: &str) -> Option<[u32; 7]> {
+    let (date, clock) = text.split_once(' ').unwrap_or((text, "00:00:00"));
+    let [year, month, day] = fields(date, '-', [4, 2, 2])?;
+    days_since_1970(year as u16, month as u8, day as u8)?;
+    let (clock, micros) = fraction(clock)?;
+    let [hour, minute, second] = fields(clock, ':', [2, 2, 2])?;
+    let valid = year > 0 && hour < 24 && minute < 60 && second < 60;
+    valid.then_some([year, month, day, hour, minute, second, micros])
+}
+
+/// Reads `[-]HH:MM:SS[.ffffff]`, up to 838 hours.
+fn span(text: &str) -> Option<i64> {
+    let (negative, text) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
+    let (clock, micros) = fraction(text)?;
+    let hour_digits = clock.find(':').filter(|digits| (2..=3).contains(digits))?;
+    let [hours, minutes, seconds] = fields(clock, ':', [hour_digits, 2, 2])?;
+    if hours > 838 || minutes > 59 || seconds > 59 {
+        return None;
+    }
+    let total = i64::from((hours * 60 + minutes) * 60 + seconds) * 1_000_000 + i64::from(micros);
+    Some(if negative { -total } else { total })
+}
+
+/// Splits off a fraction of one to six digits, as microseconds.
+fn fraction(text: &str) -> Option<(&str, u32)> {
+    let Some((whole, digits)) = text.split_once('.') else { return Some((text, 0)) };
+    let valid = (1..=6).contains(&digits.len()) && digits.bytes().all(|digit| digit.is_ascii_digit());
+    valid.then(|| format!("{digits:0<6}").parse().ok().map(|micros| (whole, micros)))?
+}
+
+/// Parses three numbers with exactly these numbers of digits.
+fn fields(text: &str, between: char, lengths: [usize; 3]) -> Option<[u32; 3]> {
+    let mut out = [0; 3];
+    let mut parts = text.split(between);
+    for (field, length) in out.iter_mut().zip(lengths) {
+        let part = parts.next()?;
+        if part.len() != length || !part.bytes().all(|digit| digit.is_ascii_digit()) {
+            return None;
+        }
+        *field = part.parse().ok()?;
+    }
+    parts.next().is_none().then_some(out)
+}
