@@ -5,6 +5,7 @@ mod modules;
 mod tokens;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use modules::{Modules, SiblingImports};
 
@@ -41,19 +42,27 @@ fn leads_to(imports: &SiblingImports, from: &str, to: &str) -> bool {
 }
 
 #[test]
-fn each_room_of_core_imports_only_those_that_stand_before_it_in_its_table() {
+fn each_module_of_core_imports_only_those_above_it_in_its_table() {
     let modules = Modules::read("core/src");
-    let rows = include_str!("../../../core/src/lib.rs").lines().filter(|line| line.starts_with("//! | `"));
-    let order: Vec<&str> = rows.flat_map(|row| row.split('`').skip(1).step_by(2)).collect();
-    let rooms: BTreeSet<&str> = modules.0[&Vec::new()].children.iter().map(String::as_str).collect();
-    assert_eq!(order.iter().copied().collect::<BTreeSet<_>>(), rooms, "the table names every room");
     let imports = modules.sibling_imports();
-    for (place, room) in order.iter().enumerate() {
-        for other in imports.get(*room).into_iter().flat_map(BTreeMap::keys) {
-            assert!(
-                order[..place].contains(&other.as_str()),
-                "{room} imports {other}, which stands behind it"
-            );
+    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("core/src");
+    let groups =
+        modules.0[&Vec::new()].children.iter().map(|group| (vec![group.clone()], format!("{group}/mod.rs")));
+    for (parent, file) in groups.chain([(Vec::new(), "lib.rs".to_owned())]) {
+        let text = std::fs::read_to_string(sources.join(&file)).expect("the file exists");
+        let rows = text.lines().filter_map(|line| line.strip_prefix("//! | [`")?.split('`').next());
+        let full_name = |child: &str| [&parent[..], &[child.to_owned()]].concat().join("::");
+        let order: Vec<String> = rows.map(full_name).collect();
+        let children: BTreeSet<String> =
+            modules.0[&parent].children.iter().map(|child| full_name(child)).collect();
+        assert_eq!(order.iter().cloned().collect::<BTreeSet<_>>(), children, "the table of {file}");
+        for (place, module) in order.iter().enumerate() {
+            for other in imports.get(module).into_iter().flat_map(BTreeMap::keys) {
+                assert!(
+                    order[..place].contains(other),
+                    "{module} imports {other}, which is below it in {file}"
+                );
+            }
         }
     }
 }
