@@ -9,7 +9,9 @@ use openraft::raft::{
 use serde::{Deserialize, Serialize};
 use weft_core::cluster::site::bootstrap::BootstrapState;
 use weft_core::cluster::site::lease::Grant;
-use weft_core::cluster::site::{CommandVerdict, Founding, GroupId, Member, NodeId, SiteCommand, SiteState};
+use weft_core::cluster::site::{
+    BootstrapId, CommandVerdict, GroupId, Member, NodeId, SiteCommand, SiteState,
+};
 
 use super::Types;
 
@@ -19,7 +21,7 @@ pub(super) struct RequestEnvelope {
     pub(super) group: Option<GroupId>,
     /// The bootstrap id of that group, or `None` if the sender does not know it yet.
     #[serde(default)]
-    pub(super) founding: Option<Founding>,
+    pub(super) founding: Option<BootstrapId>,
     pub(super) request: Request,
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 use weft_core::cluster::site::lease::LeaseTracker;
-use weft_core::cluster::site::{Founding, GroupId, Member, NodeId, SiteState};
+use weft_core::cluster::site::{BootstrapId, GroupId, Member, NodeId, SiteState};
 
 use super::directory::Directory;
 use super::message::{Declined, GroupReply, Request, RequestEnvelope};
@@ -97,7 +97,7 @@ impl GroupContext {
     }
 
     /// The bootstrap id of the node's group, or `None` if it is not known yet.
-    pub(super) fn founding(&self) -> Option<Founding> {
+    pub(super) fn founding(&self) -> Option<BootstrapId> {
         self.state.borrow().founding
     }
 

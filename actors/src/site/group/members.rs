@@ -8,7 +8,7 @@ use std::time::Duration;
 use openraft::ChangeMembers;
 use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
 use tokio::time::{Instant, timeout};
-use weft_core::cluster::site::{Founding, Member, NodeId, SiteCommand};
+use weft_core::cluster::site::{BootstrapId, Member, NodeId, SiteCommand};
 
 use super::leader_requests::OrderError;
 use super::{Group, is_leader};
@@ -154,7 +154,7 @@ pub(super) async fn maintain_members(group: Group) {
 /// Gives the group a random bootstrap id. The first leader does this.
 async fn assign_bootstrap_id(group: &Group) {
     if group.0.shared.founding().is_none() {
-        let founding = Founding(rand::random());
+        let founding = BootstrapId(rand::random());
         let answer = group.lead(Order::Propose(SiteCommand::Found(founding))).await;
         tracing::debug!(?answer, "proposed an id for the site's Raft group");
     }

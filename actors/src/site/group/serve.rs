@@ -4,7 +4,7 @@
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use weft_core::cluster::site::bootstrap::BootstrapState;
 use weft_core::cluster::site::lease::Grant;
-use weft_core::cluster::site::{Founding, NodeId};
+use weft_core::cluster::site::{BootstrapId, NodeId};
 
 use super::{Group, is_leader};
 use crate::site::Types;
@@ -39,7 +39,7 @@ impl Group {
     }
 
     /// Whether the other node's group was bootstrapped separately, although by nodes with the same names.
-    fn is_bootstrapped_separately(&self, founding: Option<Founding>) -> bool {
+    fn is_bootstrapped_separately(&self, founding: Option<BootstrapId>) -> bool {
         founding.zip(self.0.shared.founding()).is_some_and(|(theirs, own)| theirs != own)
     }
 

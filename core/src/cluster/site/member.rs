@@ -51,7 +51,7 @@ pub struct GroupId(pub u64);
 /// first leader draws it at random.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Founding(pub u64);
+pub struct BootstrapId(pub u64);
 
 impl GroupId {
     /// Returns the id of the group that these members bootstrap. Their order does not matter.

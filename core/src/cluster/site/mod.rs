@@ -34,7 +34,7 @@ pub mod rollout;
 pub mod state;
 
 pub use config_version::{ConfigVersion, Configured, PublishedConfig};
-pub use member::{Founding, GroupId, Member, NodeId};
+pub use member::{BootstrapId, GroupId, Member, NodeId};
 pub use plan::{NodeFacts, SiteFacts, plan};
 pub use reach::{Reach, ReachObservation};
 pub use removal::{Removal, removal};

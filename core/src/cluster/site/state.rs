@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::audit::{Audit, Record};
 use super::config_version::ConfigVersion;
 use super::feed::{FeedChange, FeedState};
-use super::member::Founding;
+use super::member::BootstrapId;
 use crate::cluster::site::config_version::Configured;
 use crate::common::instance::DirectionName;
 
@@ -34,7 +34,7 @@ pub struct SiteState {
     pub removed: BTreeSet<String>,
     /// This is `None` until the group's first leader has stored it.
     #[serde(default)]
-    pub founding: Option<Founding>,
+    pub founding: Option<BootstrapId>,
     /// Nodes that an operator has drained. They serve nothing while other nodes can, even after a restart.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub set_aside: BTreeSet<String>,
@@ -101,7 +101,7 @@ pub enum SiteCommand {
     /// Changes the feed with this name.
     Feed(String, FeedChange),
     /// Stores the id of the group's bootstrap. Only the first such command has an effect.
-    Found(Founding),
+    Found(BootstrapId),
     /// The site runs this configuration from now on.
     Configure {
         text: String,
@@ -337,7 +337,7 @@ mod tests {
                 let [who, node, action, subject, detail] = [const { String::new() }; 5];
                 SiteCommand::Note(Record { id, time_ms: 0, who, node, action, subject, detail, outcome, effect: None })
             }),
-            1 => (0..3_u64).prop_map(|founding| SiteCommand::Found(Founding(founding))),
+            1 => (0..3_u64).prop_map(|founding| SiteCommand::Found(BootstrapId(founding))),
             1 => (name(), prop::collection::btree_set(name(), 0..2), 0..4_u64)
                 .prop_map(|(text, removed, over)| configure_all(text, removed, over)),
         ]
