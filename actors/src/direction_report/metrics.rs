@@ -167,7 +167,7 @@ impl DirectionMetrics {
     }
 }
 
-const STOPS: [StopKind; 9] = [
+const STOPS: [StopKind; 10] = [
     StopKind::DoesNotFit,
     StopKind::Fenced,
     StopKind::ConnectionLost,
@@ -177,6 +177,7 @@ const STOPS: [StopKind; 9] = [
     StopKind::SameServer,
     StopKind::Broken,
     StopKind::InDoubt,
+    StopKind::Unordered,
 ];
 
 const VERDICTS: [Verdict; 7] = [
