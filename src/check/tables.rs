@@ -79,7 +79,7 @@ pub(super) async fn add_hidden(conn: &mut Conn, tables: &mut [TableFacts]) -> Re
     Ok(())
 }
 
-/// Sequences that one of `filters` takes in, by name.
+/// Returns the sequences that one of `filters` selects, sorted by name.
 pub(super) async fn sequences(conn: &mut Conn, filters: &[TableFilter]) -> Result<Vec<TableName>, Error> {
     let query = format!(
         "SELECT table_schema, table_name FROM information_schema.tables \
@@ -87,7 +87,9 @@ pub(super) async fn sequences(conn: &mut Conn, filters: &[TableFilter]) -> Resul
     );
     let rows: Vec<(String, String)> = conn.query(query).await?;
     let names = rows.into_iter().map(|(schema, name)| TableName::new(schema, name));
-    Ok(names.filter(|name| filters.iter().any(|filter| filter.chooses(name))).collect())
+    let case = name_case(conn).await?;
+    let filters = Vec::from_iter(filters.iter().map(|filter| case.filter(filter.clone())));
+    Ok(names.filter(|name| filters.iter().any(|filter| filter.chooses(&case.name(name.clone())))).collect())
 }
 
 async fn chosen(

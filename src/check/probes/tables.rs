@@ -165,8 +165,9 @@ pub(super) fn left_out(subject: &CheckedInstance<'_>) -> Vec<Finding> {
         Finding::error("versioned-by-transaction", instance, what, fix).of_channel(&channel.name)
     });
     let sequences = subject.channels.iter().flat_map(|channel| {
-        let filter = channel.tables_at(instance);
-        let sequences = facts.sequences.iter().filter(move |name| filter.chooses(name));
+        let case = facts.name_case();
+        let filter = case.filter(channel.tables_at(instance));
+        let sequences = facts.sequences.iter().filter(move |&name| filter.chooses(&case.name(name.clone())));
         sequences.map(|name| {
             let what = format!(
                 "sequence {name} is not replicated. Each instance generates its own values, so two \
