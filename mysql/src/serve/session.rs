@@ -290,7 +290,7 @@ impl<'a> ClientSession<'a> {
     async fn set(&mut self, assigned: Vec<(String, SourceValue)>) -> Result<(), ErrorReply> {
         for (name, value) in assigned {
             match self.answers().0.value(&value).await?.0 {
-                Some(_) if self.variables.len() >= VARIABLES_MAX => {
+                Some(_) if self.variables.len() >= VARIABLES_MAX && !self.variables.contains_key(&name) => {
                     Err(ErrorReply::new(1041, "HY000", "Too many variables"))?
                 }
                 Some(text) => self.variables.insert(name, text),
