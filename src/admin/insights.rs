@@ -25,7 +25,8 @@ pub trait Insights: Send + Sync {
 /// The tables of a channel at both of its instances.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ChannelTables {
-    /// One entry for each instance, with the source first. Each table is listed under its name at that instance.
+    /// One entry for each instance, with the source first. A table that the channel renames is listed under
+    /// its name at the source.
     pub instances: Vec<InstanceTables>,
 }
 

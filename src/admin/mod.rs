@@ -226,8 +226,8 @@ pub struct Applied {
     pub changes: Vec<String>,
     /// The sites that still run the previous configuration or have work left to do, each with the reason.
     pub missed: Vec<String>,
-    /// The findings of `weft check`, in the form of its `--json` output. The check runs only if a channel or a feed
-    /// changes.
+    /// The findings of `weft check`, in the form of its `--json` output. The databases are checked only if a channel,
+    /// a feed or a home map changes, or if the request has `accept`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(value_type = Vec<Object>)]
     pub findings: Vec<Finding<String>>,
