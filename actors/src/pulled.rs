@@ -15,7 +15,7 @@ pub enum Pulled {
     /// The stream starts after this SCN (exclusive). `server_id` is that of the source's server, or 0 if it
     /// is not known yet.
     Begins { after: Scn, server_id: u32 },
-    /// A frame, and the bytes of the window that it occupies until [`PullControl::credit`] returns them.
+    /// A frame, and the bytes of the window that it occupies until `PullControl::credit` returns them.
     Delivery(Arc<Delivery>, u64),
     /// All wanted changes up to `scn` (inclusive) were delivered. `source_time` is [`Micros::ZERO`] until the
     /// serving node has read something on this connection. `sent_at` is the time on that node's clock.
@@ -26,7 +26,7 @@ pub enum Pulled {
     /// A large transaction was interrupted. Its delivered parts are invalid, and the stream restarts after
     /// `after`. The consumer must still return their credit.
     Restarted { after: Scn },
-    /// The source's node is waiting for credit. Call [`PullControl::widen`] if a larger window is needed.
+    /// The source's node is waiting for credit. Call `PullControl::widen` if a larger window is needed.
     OutOfCredit,
     /// The source's node cannot be reached, or the connection has ended. It is sent once, until the reason
     /// changes or frames arrive again.

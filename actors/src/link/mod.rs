@@ -6,6 +6,10 @@
 //! least every [`KEEPALIVE`]. The server replies with a welcome, sends frames as far as the credit allows,
 //! and reports progress at least every [`PROGRESS_EVERY`]. Either side closes after [`DEAD_AFTER`] of
 //! silence. A pull gives up earlier, because another node may be able to serve it.
+//!
+//! [`KEEPALIVE`]: crate::timing::KEEPALIVE
+//! [`PROGRESS_EVERY`]: crate::timing::PROGRESS_EVERY
+//! [`DEAD_AFTER`]: crate::timing::DEAD_AFTER
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,7 +46,7 @@ pub mod stream;
 #[cfg(test)]
 mod tests;
 
-/// A pull gives up a source's node that has been silent for this long. It is six times [`PROGRESS_EVERY`], so
+/// A pull gives up a source's node that has been silent for this long. It is six times `PROGRESS_EVERY`, so
 /// that a busy machine is not taken for a dead one.
 pub const SOURCE_SILENT_MAX: Duration = Duration::from_secs(3);
 

@@ -4,7 +4,7 @@
 //! | Module | Contents |
 //! |---|---|
 //! | `membership` | Follows the site's shared state, and gives each instance worker its role. |
-//! | `worker` | The instance worker, which serves one instance or follows the node that does. |
+//! | `instance_worker` | The instance worker, which serves one instance or follows the node that does. |
 //! | `captured` | The replicator or the follower of an instance, and its handles for readers. |
 //! | `direction` | The handle of a direction into an instance. |
 //! | `fill` | Copies a table's rows through a direction. |
