@@ -84,7 +84,10 @@ impl PublisherArgs {
         });
         let before = commands(&agreed);
         let next_command = async move {
-            let _ = site.wait_for(|site| commands(&self.state_in(site)) != before).await;
+            // No command follows once the node has left its site. Returning would restart the job without end.
+            if site.wait_for(|site| commands(&self.state_in(site)) != before).await.is_err() {
+                std::future::pending::<()>().await;
+            }
         };
         let sending = match role {
             Role::Serve { epoch } if !agreed.is_paused => Arc::new(Sending::new(self, *epoch, agreed)),
