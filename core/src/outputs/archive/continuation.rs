@@ -80,6 +80,9 @@ impl Listing {
                 (newest.shift(), Some(follows), FIRST_EVENT, before, newest.had.clone())
             }
             FileContinuation::ServerChange { epoch, ends, had, start } => {
+                // Readers never enter a file that has no new transaction, so the history must bypass it.
+                let unentered = self.get(ends.number).filter(|listed| listed.length <= listed.file.start);
+                let ends = unentered.and_then(|listed| listed.file.follows).unwrap_or(ends);
                 (shift_of_epoch(epoch), Some(ends), start, had.clone(), Some(had))
             }
             FileContinuation::Gap { epoch, purged } => {
@@ -135,6 +138,7 @@ impl Listing {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::outputs::archive::listing::{ListedFile, ReaderBound, ReaderStep};
     use crate::outputs::archive::testing::{at, file, listing};
 
     #[test]
@@ -145,7 +149,7 @@ mod tests {
             let gap = FileContinuation::Gap { epoch, purged: GtidPosition::default() };
             let file = all.join(&head("other.000001"), server, gap).expect("it comes after the newest");
             assert_eq!((file.instance_server_id(), file.server.server_id), (1, server_id));
-            all.files.push(crate::outputs::archive::listing::ListedFile { file, length: 900 });
+            all.files.push(ListedFile { file, length: 900 });
         }
     }
 
@@ -170,11 +174,26 @@ mod tests {
             (first.name(), first.rename("db2-bin.000004")),
             ("binlog.1000003".into(), Some("binlog.1000004".into()))
         );
-        all.files.push(crate::outputs::archive::listing::ListedFile { file: first, length: 500 });
+        all.files.push(ListedFile { file: first, length: 500 });
         let next = all
             .join(&head("db2-bin.000004"), server, FileContinuation::Next { length: 540 })
             .expect("it is the next");
         assert_eq!((next.number, next.follows, next.had), (1_000_004, Some(at(1_000_003, 540)), Some(had)));
+    }
+
+    /// The first promoted server was replaced before its file was archived up to its first new transaction.
+    #[test]
+    fn a_reader_reaches_the_newest_server_after_two_quick_promotions() {
+        let mut all = listing(&[(7, None, 900)]);
+        for (epoch, length) in [(2, 200), (3, 500)] {
+            let ends = all.end().expect("it has a file");
+            let change =
+                FileContinuation::ServerChange { epoch, ends, had: GtidState::default(), start: 300 };
+            let file = all.join(&head("other.000001"), file(1, "").server, change).expect("it is later");
+            all.files.push(ListedFile { file, length });
+        }
+        let step = all.next_step(at(7, 900), ReaderBound::All);
+        assert!(matches!(step, ReaderStep::Enter(file) if Some(file) == all.newest()), "{step:?}");
     }
 
     #[test]
