@@ -108,7 +108,13 @@ impl TableHistory {
         if let Some((twin, _)) = unknown.iter().find(|(_, other)| says_the_same(other)) {
             return Precedent::Twin(*twin);
         }
-        let rival = unknown.iter().find(|(_, other)| other.alters_or_renames() && change.alters_or_renames());
+        // The target ran the same statement before one of the source's. It is no twin, because that one may have
+        // undone it. Running it again is not safe either: an index without a name would be added twice.
+        let out_of_order =
+            self.statements.iter().filter(|(id, other)| !accounted.contains(id) && says_the_same(other));
+        let rival = out_of_order
+            .chain(unknown)
+            .find(|(_, other)| other.alters_or_renames() && change.alters_or_renames());
         rival.map_or(Precedent::None, |(id, rival)| Precedent::Conflicting(*id, rival.ddl.statement.clone()))
     }
 }

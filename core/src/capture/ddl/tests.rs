@@ -235,7 +235,8 @@ fn a_statement_is_paired_only_with_what_its_source_did_not_know_of() {
     let add = "ALTER TABLE shop.t ADD x INT, ALGORITHM = INPLACE";
     assert_eq!(precedent(&script, &[], add), Precedent::Twin(own(1)));
     assert_eq!(precedent(&script, &[3], add), Precedent::Twin(own(4)));
-    assert_eq!(precedent(&script, &[4], add), Precedent::None);
+    assert_eq!(precedent(&script, &[1, 4], add), Precedent::None);
+    assert_eq!(precedent(&script, &[4], add), Precedent::Conflicting(own(1), script[0].to_owned()));
     assert_eq!(
         precedent(&script, &[3], "ALTER TABLE t ADD x TEXT"),
         Precedent::Conflicting(own(4), script[3].to_owned())
