@@ -32,13 +32,13 @@ const DISK_RETRY: Duration = Duration::from_secs(1);
 /// Only one in this many failed writes is logged, because the log may be on the same disk.
 const LOG_EVERY: u64 = 60;
 
-/// If capture runs this long without an error, the error that stopped the previous capture is considered
-/// fixed.
+/// If capture stays at one position this long without an error, the error that stopped the previous capture is
+/// considered fixed.
 const HEALTHY_AFTER: Duration = Duration::from_secs(3);
 
-/// Captures from `place` until an error occurs. `was_stopped` says that the previous capture stopped at this
-/// position with an error that needs an operator. That error is reported until capture has passed the
-/// position, or has run for a while without failing.
+/// Captures from `place` until an error occurs. `was_stopped` says that the previous capture stopped with an
+/// error that needs an operator. That error is reported until capture has passed the position of the error, or
+/// has waited for a while without failing.
 ///
 /// # Errors
 /// The function only ever returns with an error.
@@ -53,6 +53,9 @@ pub async fn run(
         note_progress(args);
     }
     let began_at = LogPosition { log_index: place.log_index, log_pos: place.log_pos };
+    // Transactions that left no frame are read again, so the error can lie far beyond the start.
+    let failed_after = args.status_cell.get().failed_after.filter(|(epoch, _)| *epoch == place.epoch);
+    let stopped_at = failed_after.map_or(began_at, |(_, position)| position.max(began_at));
     let mut meets_nothing = pin!(tokio::time::sleep(HEALTHY_AFTER));
     let mut pipe = CaptureDriver::new(args.clone(), &place, CapturePass::First).await?;
     let metrics = CaptureMetrics::new(&args.instance);
@@ -80,13 +83,20 @@ pub async fn run(
             }
         };
         args.trace.read();
-        pipe.take(events, &mut output).await?;
+        let before = pipe.engine().position();
+        if let Err(error) = pipe.take(events, &mut output).await {
+            let failed_after = Some((place.epoch, pipe.engine().position()));
+            args.status_cell.update(|status| status.failed_after = failed_after);
+            return Err(error);
+        }
         // Readers take the announced position for the end of the buffer, so the frames are published first.
         output.store(|buffer| buffer.publish()).await?;
         metrics.read(events.len(), events.bytes());
-        if was_stopped && pipe.engine().position() > began_at {
+        if was_stopped && pipe.engine().position() > stopped_at {
             was_stopped = false;
             note_progress(args);
+        } else if was_stopped && pipe.engine().position() > before {
+            meets_nothing.as_mut().reset(tokio::time::Instant::now() + HEALTHY_AFTER);
         }
         tell(args, pipe.engine());
         // The readers that were just woken are in this thread's queue, and no other thread can run them.

@@ -1,7 +1,7 @@
 //! The status of an instance's capture on this node. The replicator or the follower writes it. The admin API,
 //! the readers and the choice of the serving node use it.
 
-use weft_core::common::scn::Scn;
+use weft_core::common::scn::{LogPosition, Scn};
 use weft_core::common::stop::Reason;
 use weft_core::common::time::Micros;
 
@@ -16,6 +16,8 @@ pub struct SourceHealth {
     pub reason: Option<Reason>,
     /// The same reason, if the problem needs an operator.
     pub stop_reason: Option<Reason>,
+    /// The epoch and the position after which capture last failed to process an event.
+    pub failed_after: Option<(u32, LogPosition)>,
     /// The problem is local: this node cannot read or write its own data.
     pub fails_here: bool,
     /// The server has purged the binlog that this node needs next. Only a node that has captured further
