@@ -23,7 +23,8 @@ impl CopyPass<'_> {
             for stored in some {
                 match self.require_statement_settled(&stored.job) {
                     Ok(()) => ready.push(stored),
-                    Err(waits) => self.settle(stored.clone(), Err(waits), TABLE_AGAIN_AFTER).await?,
+                    // The job must be due in the first pass after the statement, because that pass can take hours.
+                    Err(waits) => self.settle(stored.clone(), Err(waits), Duration::ZERO).await?,
                 }
             }
             let tables: Vec<_> = ready.iter().map(|stored| stored.job.table.clone()).collect();
