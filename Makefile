@@ -39,7 +39,7 @@ test-all: test-deps lint short-demo
 	./scripts/test-versions
 	./scripts/differential 20m
 	$(MAKE) simulate COUNT=1000 FROM=1000
-	$(MAKE) simulate COUNT=200 FROM=1000 SCENE=foreign-keys
+	for scene in foreign-keys ddl rules repair feeds archive; do $(MAKE) simulate COUNT=200 FROM=1000 SCENE=$$scene || exit; done
 	$(MAKE) fuzz FOR=5m
 	$(MAKE) test-release
 
