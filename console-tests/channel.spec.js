@@ -72,7 +72,7 @@ test("a command that is refused says why, and changes nothing", async ({ page })
   await world("sql/sh", "CREATE TABLE shop.later (id INT PRIMARY KEY); INSERT INTO shop.later VALUES (1)");
   await page.goto("/#/channel/orders");
   await direction(page).getByRole("button", { name: "Skip this transaction" }).click();
-  // Somebody mends it meanwhile.
+  // Somebody fixes it meanwhile.
   await world("sql/bj", "CREATE TABLE shop.later (id INT PRIMARY KEY)");
   await world("equal/sh", "shop.later");
   const dialog = page.getByRole("dialog");
@@ -84,7 +84,7 @@ test("a command that is refused says why, and changes nothing", async ({ page })
   expect(await world("ask/bj", "SELECT COUNT(*) FROM shop.later")).toBe("1");
 });
 
-test("a direction that stopped at a statement goes on behind it once that was done by hand, and not when one thinks better", async ({ page }) => {
+test("a direction that stopped at a statement continues after it once that was done by hand, and not when one thinks better", async ({ page }) => {
   for (const site of ["sh", "bj"]) await world(`sql/${site}`, "CREATE TABLE shop.emptied (id INT PRIMARY KEY)");
   await world("sql/sh", "INSERT INTO shop.emptied VALUES (1)");
   await world("equal/sh", "shop.emptied");

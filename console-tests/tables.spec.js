@@ -2,7 +2,7 @@ import { expect, picture, test, world } from "./support.js";
 
 const SETTINGS = 'between = ["sh.main", "bj.main"]\ntables = ["yard.*"]\nddl = "replicate"\nverify = { load = "50%", every = "20s" }\n';
 
-test("what is held comes first and goes on at a click, and each table says when it was equal", async ({ page }) => {
+test("what is held comes first and continues at a click, and each table says when it was equal", async ({ page }) => {
   const create = "SET sql_log_bin = 0; CREATE DATABASE yard; USE yard; CREATE TABLE logs (id INT PRIMARY KEY) SELECT seq id FROM seq_1_to_3";
   for (const site of ["sh", "bj"]) await world(`sql/${site}`, create);
   const dialog = page.getByRole("dialog");

@@ -244,7 +244,7 @@ declare! {
         "Row changes written to the target.";
     SHARD_ROWS_SKIPPED = Counter "weft_shard_skipped_rows_total" ["channel", "source", "target"]
         "Row changes skipped because they were already applied or the target's row is newer.";
-    SHARD_ROWS_MENDED = Counter "weft_shard_mended_rows_total" ["channel", "source", "target"]
+    SHARD_ROWS_ADJUSTED = Counter "weft_shard_mended_rows_total" ["channel", "source", "target"]
         "Harmless differences that were skipped: deletes of rows that were already deleted, and inserts of \
          rows that already existed.";
     SHARD_VALUES_DROPPED = Counter "weft_shard_dropped_values_total" ["channel", "source", "target"]

@@ -70,7 +70,7 @@ pub async fn read_until(stream: &mut Box<dyn EventStream>, last: impl Fn(&[u8]) 
     let mut seen: Vec<Vec<u8>> = Vec::new();
     let reading = async {
         loop {
-            let batch = stream.next().await.expect("the dump goes on");
+            let batch = stream.next().await.expect("the dump continues");
             assert!(!batch.is_empty(), "a batch has at least one event");
             for event in batch.iter() {
                 let event = canonical(event.to_vec());

@@ -209,7 +209,7 @@ impl Deployment {
         self.directory.path().join("weft.toml")
     }
 
-    /// Starts the node of site `index`; its log goes on in a file beside the configuration.
+    /// Starts the node of site `index`; its log continues in a file beside the configuration.
     pub fn start(&mut self, index: usize) {
         self.start_by(index, Command::new(&self.sites[index].program), &[]);
     }

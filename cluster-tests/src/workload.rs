@@ -33,7 +33,7 @@ const PAUSE: Duration = Duration::from_millis(4);
 /// profile. Long tests mostly wait for leases and restarts, and their load would be a fifth of the suite's
 /// CPU time.
 const EASES: [(usize, f64); 2] = [(300, 4.0), (600, 12.0)];
-/// A writer that is told to stop first writes more than this many transactions, if its server accepts them.
+/// A writer that is asked to stop first writes more than this many transactions, if its server accepts them.
 /// On a busy machine, elapsed time does not show how much was written.
 pub const WRITTEN_MIN: usize = 100;
 

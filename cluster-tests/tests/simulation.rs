@@ -151,7 +151,7 @@ fn a_node_that_another_has_overtaken_gives_the_same_versions_again() {
 
 #[test]
 fn sites_go_on_behind_a_gap_when_an_operator_says_so() {
-    let situations = [BegunAnew, KilledAtGapEnd, GapSkipped, GapWriteReplaced];
+    let situations = [Resynchronized, KilledAtGapEnd, GapSkipped, GapWriteReplaced];
     holds(Scene::Gap, &[Shape::Pair, Shape::Mesh, Shape::Chain], 6, &situations);
     holds(Scene::Gap, &[Shape::OneWay], 2, &[StaleRowEvicted]);
 }
@@ -334,12 +334,12 @@ fn without_forwarded_evictions_sites_differ() {
 
 #[test]
 fn without_records_a_write_is_lost_without_a_word() {
-    is_seen(Mutation::NoRecords, Scene::Conflicts, Shape::Pair, &[Violation::NotOnRecord]);
+    is_seen(Mutation::NoRecords, Scene::Conflicts, Shape::Pair, &[Violation::NotRecorded]);
 }
 
 #[test]
 fn without_records_of_unversioned_rows_a_write_of_a_gap_is_lost_without_a_word() {
-    is_seen(Mutation::NoGapRecords, Scene::Gap, Shape::Pair, &[Violation::NotOnRecord]);
+    is_seen(Mutation::NoGapRecords, Scene::Gap, Shape::Pair, &[Violation::NotRecorded]);
 }
 
 #[test]

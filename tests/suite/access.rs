@@ -101,7 +101,7 @@ async fn only_an_admin_passes_what_takes_rows_away_and_who_else_tried_is_on_reco
         held("list", "grafana").await.stdout,
         "123456  shop.t: orders from sh.main to bj.main, since 1970-01-01 00:00:00 UTC\n  DROP TABLE t\n  \
          would delete 2 rows at bj.main\n  reason: [ddl-needs-approval] it takes rows\n  weft held pass 123456: runs it\n  weft \
-         held skip 123456: goes on without it\n  tables at bj.main:\n    shop.t (about 2 rows)\n  \
+         held skip 123456: continues without it\n  tables at bj.main:\n    shop.t (about 2 rows)\n  \
          waiting statements:\n    CREATE TABLE t (id INT)\n"
     );
     let denied = held("pass --all", "oncall").await;
@@ -118,7 +118,7 @@ async fn only_an_admin_passes_what_takes_rows_away_and_who_else_tried_is_on_reco
     assert_eq!((who.as_str(), action.as_str()), ("oncall", "pass"));
     assert_eq!(
         held("skip 123456", "oncall").await.stdout,
-        "skipped change 123456, which goes on without it\n"
+        "skipped change 123456, which continues without it\n"
     );
     // This node's status never shows that the statement has run.
     assert_eq!(

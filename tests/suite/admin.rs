@@ -57,7 +57,7 @@ impl FakeNode {
             statement: Some("DROP TABLE\n  t".to_owned()),
             rows: Some(2),
             pass: Some("runs it".to_owned()),
-            skip: Some("goes on without it".to_owned()),
+            skip: Some("continues without it".to_owned()),
             destroys: true,
         };
         *self.direction.lock().expect("nobody panicked") = Some(ChannelStatus {
@@ -301,7 +301,7 @@ async fn health_readiness_status_and_metrics_are_served() {
     let (code, text) = get(&address, "/metrics").await;
     assert!(text.contains("# HELP weft_binlog_reconnects_total "), "{text}");
     assert!(code == 200 && text.contains("weft_admin_test_total 3"), "{text}");
-    assert!(text.contains("weft_admin_measured_total 1"), "measured before it is told: {text}");
+    assert!(text.contains("weft_admin_measured_total 1"), "measured before it is reported: {text}");
     assert!(text.contains("weft_admin_test_seconds_bucket{le=\"0.25\"} 1"), "{text}");
     let (code, problem) = get(&address, "/v1/nothing").await;
     assert_eq!(code, 404);

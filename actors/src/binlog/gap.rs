@@ -20,7 +20,7 @@ pub fn give_up(args: &ReplicatorArgs) {
 }
 
 /// Returns the SCN at which readers resume after a gap, or `None` if capture is not running yet. A capture
-/// that is stopped at a gap is told to restart.
+/// that is stopped at a gap is asked to restart.
 pub fn tip_after_gap(args: &ReplicatorArgs) -> Option<Scn> {
     give_up(args);
     args.status_cell.get().running.then(|| args.tip())

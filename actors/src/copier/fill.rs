@@ -41,7 +41,7 @@ impl CopyPass<'_> {
         self.each(CopyStep::Fill, |stored| one(stored).boxed()).await
     }
 
-    /// Copied rows are not relayed. So each instance that gets the source's changes through the target is told to copy
+    /// Copied rows are not relayed. So each instance that gets the source's changes through the target is asked to copy
     /// the table from the target.
     async fn announce(&self) -> Result<(), CopyError> {
         let Copier { route, job_list, sites, .. } = self.copier;

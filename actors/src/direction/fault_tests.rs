@@ -247,10 +247,10 @@ async fn what_breaks_again_and_again_is_stopped_all_the_time_and_says_why() {
 /// time.
 #[tokio::test(start_paused = true)]
 async fn a_pull_that_breaks_late_each_time_is_stopped_until_the_source_has_nothing_more() {
-    let is_mended = Arc::new(AtomicBool::new(false));
-    let mended = is_mended.clone();
+    let is_fixed = Arc::new(AtomicBool::new(false));
+    let fixed = is_fixed.clone();
     let pull = move |from: PullFrom| {
-        if mended.load(Ordering::Relaxed) {
+        if fixed.load(Ordering::Relaxed) {
             let (source_time, sent_at) = (Micros::ZERO, Micros::ZERO);
             return PullHandle::of(vec![Pulled::Progress {
                 scn: scn(1),
@@ -277,7 +277,7 @@ async fn a_pull_that_breaks_late_each_time_is_stopped_until_the_source_has_nothi
     let args = args_pulling(Faulty::new(Fault::None), &watch::Sender::new(false), Arc::new(pull));
     let (channel, _) = Actor::spawn(None, Direction, args.clone()).await.expect("it starts");
     stays_broken(&args.status_cell, "the pull").await;
-    is_mended.store(true, Ordering::Relaxed);
+    is_fixed.store(true, Ordering::Relaxed);
     becomes(&args.status_cell, Phase::Running).await;
     channel.stop(None);
 }

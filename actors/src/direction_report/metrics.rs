@@ -20,7 +20,7 @@ pub struct DirectionMetrics {
     batches: Counter,
     applied: Counter,
     skipped: Counter,
-    mended: Counter,
+    adjusted: Counter,
     transactions: Counter,
     batch_duration: Histogram,
     fence_wait: Histogram,
@@ -40,7 +40,7 @@ impl DirectionMetrics {
             batches: metrics::SHARD_BATCHES.counter(&of),
             applied: metrics::SHARD_ROWS_APPLIED.counter(&of),
             skipped: metrics::SHARD_ROWS_SKIPPED.counter(&of),
-            mended: metrics::SHARD_ROWS_MENDED.counter(&of),
+            adjusted: metrics::SHARD_ROWS_ADJUSTED.counter(&of),
             transactions: metrics::CHANNEL_TRANSACTIONS.counter(&of),
             batch_duration: metrics::SHARD_BATCH_DURATION.histogram(&of),
             fence_wait: metrics::SHARD_FENCE_WAIT.histogram(&of),
@@ -101,7 +101,7 @@ impl DirectionMetrics {
         self.batches.increment(1);
         self.applied.increment(report.rows_applied);
         self.skipped.increment(report.rows_skipped);
-        self.mended.increment(report.rows_adjusted);
+        self.adjusted.increment(report.rows_adjusted);
         self.transactions.increment(transactions);
         self.batch_duration.record(took.as_secs_f64());
         for (verdict, count) in &report.conflicts {

@@ -157,7 +157,7 @@ async fn a_reader_is_not_kept_at_a_node_that_gets_nothing() {
     let mut parts = 0;
     while reader.next(u64::MAX).await.is_ok() {
         parts += 1;
-        assert!(parts < 8, "it goes on saying the same position");
+        assert!(parts < 8, "it keeps reporting the same position");
     }
     node.args
         .status_cell

@@ -222,7 +222,7 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
         self.meanwhile(history.refill(until)).await?.map_err(|error| self.refusal(error))
     }
 
-    /// What the client is told when the history cannot be read.
+    /// The error that the client gets when the history cannot be read.
     fn refusal(&self, error: HistoryError) -> LinkError {
         let (after, cause) = match error {
             HistoryError::Buffer(cause) => {

@@ -133,7 +133,7 @@ impl SiteNode {
         self.args.status_cell.update(|status| status.captures = false);
     }
 
-    /// Waits until it has everything up to here, ledger included, and goes on with it after a kill.
+    /// Waits until it has everything up to here, ledger included, and continues with it after a kill.
     pub async fn reaches(&self, scn: Scn) {
         let there = || self.args.buffer.newest() == Some(scn) && self.args.ledger.read().scn() >= scn;
         for _ in 0..60_000 {

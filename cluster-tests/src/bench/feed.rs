@@ -110,7 +110,7 @@ async fn delay_ms(sites: &Sites) -> f64 {
             .expect("it is new");
         let (committed, mut text) = (Instant::now(), Vec::new());
         while !text.windows(5).any(|word| word == b"\"END\"") {
-            text.extend(answer.chunk().await.expect("the answer is unbroken").expect("it goes on"));
+            text.extend(answer.chunk().await.expect("the answer is unbroken").expect("it continues"));
         }
         took.push(committed.elapsed().as_secs_f64() * 1e3);
         tokio::time::sleep(Duration::from_millis(10)).await;

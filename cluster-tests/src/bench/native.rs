@@ -52,7 +52,7 @@ pub(super) async fn run(prepared: &Prepared, target: &Server) -> Duration {
     took
 }
 
-/// Both servers, the target a replica that has caught up and goes on.
+/// Both servers, the target a replica that has caught up and continues.
 pub async fn replica(prepared: &Prepared) -> (Server, Server) {
     let (source, target) = prepared.start(false).await;
     follow(prepared, source.port(), &target, 4).await;

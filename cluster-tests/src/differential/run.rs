@@ -171,7 +171,7 @@ async fn fail(mut rig: TestRig, case: &Case, first: Difference, test: &str) -> !
     if !first.shrinks() || std::env::var_os("WEFT_WHOLE").is_some() {
         panic!("seed {}: {first}\n{}\n{again}", case.seed, script(case, &RemovedParts::new(), &names));
     }
-    // What hangs on timing may not come again, and the smaller cases fill the logs.
+    // What depends on timing may not come again, and the smaller cases fill the logs.
     eprintln!("seed {}: {first}{again}\n{}now without what it does not need …", case.seed, rig.logs());
     rig.hurry();
     let mut is_stall = first.is_stall();

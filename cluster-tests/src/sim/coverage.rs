@@ -103,7 +103,7 @@ pub enum Situation {
     /// A server lost chunks, and the word of them.
     ChunksLost,
     /// Capture went on behind a gap, as an operator said.
-    BegunAnew,
+    Resynchronized,
     /// Its node died right then.
     KilledAtGapEnd,
     /// A direction skipped to there.

@@ -18,7 +18,7 @@ pub enum Mutation {
     TrustMemory,
     /// A target says that its binlog is empty, so that no batch waits for the ledger.
     NoLedgerWait,
-    /// A session goes on at a promoted server without a word, so that positions of two servers are compared.
+    /// A session continues at a promoted server without a word, so that positions of two servers are compared.
     NoServerInFence,
     /// Marks lose the versions of the rows behind them.
     NoNames,

@@ -25,7 +25,7 @@ pub enum Scene {
     TakeOver,
     /// The same with leases that last too long: only the fences at the databases stand between two owners.
     TwoOwners,
-    /// Three nodes a site: one that lags goes on at a promoted replica, and is gone before the others have its history.
+    /// Three nodes a site: one that lags continues at a promoted replica, and is gone before the others have its history.
     Overtaken,
     /// One node a site, as in all that follow: nodes, databases and connections die.
     Crashes,
@@ -39,7 +39,7 @@ pub enum Scene {
     Refill,
     /// Ledgers forget keys, and sites are cut off for longer than the conflict window.
     Window,
-    /// Binlogs are purged before they are read, or lose their end, and an operator has the sites begin anew.
+    /// Binlogs are purged before they are read, or lose their end, and an operator resynchronizes the sites.
     Gap,
     /// The last site begins empty, and is filled while the others write.
     Copy,

@@ -161,5 +161,5 @@ async fn assert_exact(cluster: &Cluster, clients: usize) {
         assert_eq!(server.text(recorded).await, [""; 0]);
     }
     let counts = "SELECT (SELECT COUNT(*) FROM shop.done), (SELECT COUNT(*) FROM weft.conflict)";
-    println!("transactions, and merges on record: {:?}", servers[0].text(counts).await);
+    println!("transactions, and recorded merges: {:?}", servers[0].text(counts).await);
 }

@@ -189,7 +189,7 @@ impl Cluster {
     }
 
     /// Writes rows until another node than `victim` serves the site's instance, as node `asked` knows it, and they
-    /// arrive; says how long the slowest of them took. A node that is cut off goes on until its lease ends.
+    /// arrive; says how long the slowest of them took. A node that is cut off continues until its lease ends.
     pub async fn replacement(&mut self, asked: usize, site: usize, victim: usize) -> Duration {
         let (began, mut slowest) = (Instant::now(), Duration::ZERO);
         loop {

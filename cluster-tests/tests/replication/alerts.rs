@@ -105,7 +105,8 @@ async fn a_webhook_and_a_relay_that_refuse_at_first_are_told_once_of_an_alert_an
     compared(3).await;
     let body: Value = serde_json::from_str(&taken(&hook, &firing).await[0]).expect("JSON");
     let mut alerts = body["alerts"].as_array().expect("a list").iter();
-    let alert = alerts.find(|alert| alert["labels"]["alertname"] == "WeftSitesDiffer").expect("it is told");
+    let alert =
+        alerts.find(|alert| alert["labels"]["alertname"] == "WeftSitesDiffer").expect("it is reported");
     assert_eq!((&alert["status"], &alert["annotations"]["summary"]), (&json!("firing"), &json!(summary)));
     let mail = taken(&relay, &firing).await.remove(0);
     for part in

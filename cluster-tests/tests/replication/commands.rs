@@ -42,7 +42,7 @@ async fn a_paused_direction_applies_nothing_until_it_is_resumed() {
     assert_eq!(count_at_bj(&pair, "shop.log").await, 0);
     // The other direction does not care.
     pair.bj.execute("INSERT INTO shop.log VALUES (2, 'the other way')").await;
-    wait_until(Duration::from_secs(20), "the other direction goes on", async || {
+    wait_until(Duration::from_secs(20), "the other direction continues", async || {
         let rows: Vec<u64> = pair.sh.query("SELECT COUNT(*) FROM shop.log").await;
         if rows == [2] { Ok(()) } else { Err(format!("{rows:?}")) }
     })

@@ -1,4 +1,4 @@
-//! Tests two sites that insert different rows with the same key. One row loses, and the operator is told how
+//! Tests two sites that insert different rows with the same key. One row loses, and the operator learns how
 //! to keep both.
 
 use std::time::Duration;

@@ -103,7 +103,7 @@ async fn settle(pair: &Pair, tables: &[&str]) {
     assert_eq!(status, Some(0), "{out}{err}");
 }
 
-/// The other site goes on with rows that the large transaction is about to bring: some before it gets
+/// The other site continues with rows that the large transaction is about to bring: some before it gets
 /// to them, some behind it, each of them newer than it.
 #[tokio::test]
 async fn the_other_site_writes_the_rows_of_a_large_transaction_while_it_is_applied() {
@@ -125,7 +125,7 @@ async fn the_other_site_writes_the_rows_of_a_large_transaction_while_it_is_appli
             _ => format!("UPDATE shop.big SET v = 'sh', w = {step} WHERE id = {id}"),
         };
         let (client, must_work) = if step % 3 == 2 { (&mut sh, true) } else { (&mut bj, false) };
-        // What the large transaction has locked at bj waits for its end; the rest goes on.
+        // What the large transaction has locked at bj waits for its end; the rest continues.
         let done = client.query_drop(change).await;
         assert!(done.is_ok() || !must_work, "{done:?}");
     }
@@ -177,7 +177,7 @@ async fn a_large_transaction_arrives_while_the_target_commits_large_ones_of_its_
             insert_many(flavour, "big", "seq, CONCAT('value ', seq), seq * 7", 120_000)
         ))
         .await;
-    wait_until(3 * PATIENCE, "it arrives while the job goes on", async || {
+    wait_until(3 * PATIENCE, "it arrives while the job continues", async || {
         let began = Instant::now();
         pair.bj.execute("UPDATE shop.busy SET v = v + 1").await;
         // The other site has to keep up in the end, on however busy a machine.

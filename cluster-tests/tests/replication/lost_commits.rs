@@ -31,7 +31,7 @@ pub async fn keep(server: &mut Server) -> tempfile::TempDir {
     place
 }
 
-/// The server goes on with the copy.
+/// The server continues with the copy.
 pub async fn put_back(server: &mut Server, place: &tempfile::TempDir) {
     server.kill9();
     std::fs::remove_dir_all(server.data_directory()).expect("the data can go");

@@ -47,7 +47,7 @@ async fn a_node_that_wakes_after_another_took_its_place_leaves_it_the_direction(
     }
     let journals = finish(writers).await;
     pair.assert_equal(&journals).await;
-    // The new owner dies: the old one, still there, goes on.
+    // The new owner dies: the old one, still there, continues.
     other.kill9(1);
     pair.deployment.wait_state(1, "orders", "sh.main", ChannelState::Running).await;
     pair.sh.execute("INSERT INTO shop.log VALUES (1, 'after')").await;

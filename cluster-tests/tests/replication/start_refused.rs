@@ -80,7 +80,7 @@ async fn places_that_are_not_there_are_told_by_check_and_node_alike_until_they_a
         assert!(said.contains(why) && said.lines().count() == 1, "{place}: {said}");
     }
 
-    // The node says the same, and goes on once the file is corrected and it is started again.
+    // The node says the same, and continues once the file is corrected and it is started again.
     begin_at(&pair, &start(&format!("gtid:{beyond}")));
     pair.deployment.start(SH);
     pair.deployment.start(BJ);

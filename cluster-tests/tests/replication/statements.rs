@@ -64,7 +64,7 @@ async fn a_session_that_logs_no_rows_stops_only_who_replicates_its_tables() {
             .await;
             sh.execute(&format!("INSERT INTO shop.t VALUES (1{id}, 'behind it')")).await;
             pair.stop(StopCode::RowsNotLogged, &[says, "shop.t at bj.main"]).await;
-            // The session's second change is of the other channel. The other direction goes on.
+            // The session's second change is of the other channel. The other direction continues.
             bj.execute(&format!("INSERT INTO shop.t VALUES (2{id}, 'the other way')")).await;
             wait_rows(sh, &format!("SELECT COUNT(*) FROM shop.t WHERE id = 2{id}"), &["1"]).await;
             pair.stop_of("crm", StopCode::RowsNotLogged, &["crm.people"]).await;
@@ -175,7 +175,7 @@ async fn what_the_reason_says_ends_the_stop_for_both_directions() {
             sh.execute(statement).await;
             let reason = pair.stop(StopCode::DdlNotReplicated, &[]).await;
             let (_, advice) = reason.split_once("run this at bj.main: ").expect("it says what to run");
-            let (sql, then) = advice.split_once("; then run weft ").expect("and what goes on");
+            let (sql, then) = advice.split_once("; then run weft ").expect("and what continues");
             assert!(sql.starts_with("SET sql_log_bin = 0; "), "{reason}");
             bj.execute(sql).await;
             command(&pair, then.split_once(". ").expect("another way follows").0);

@@ -117,7 +117,7 @@ impl Sites {
         wait_until(PATIENCE, "the replica has everything", look).await;
     }
 
-    /// Waits until capture goes on in the second epoch and both directions run; then everything that was
+    /// Waits until capture continues in the second epoch and both directions run; then everything that was
     /// ever written is at both sites, each once.
     async fn assert_switched(&mut self, writers: Vec<WorkloadWriter>) {
         wait_metric(&self.deployment, SH, "weft_binlog_source_switches_total", |count| count == 1.0).await;

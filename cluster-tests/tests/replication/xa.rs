@@ -23,7 +23,7 @@ on_both_flavours! {
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20))";
 
 /// Leaves a prepared transaction behind; the session that began it has ended: until then no other
-/// session can end the transaction (`XAER_NOTA`), and a server goes on closing a session after its client.
+/// session can end the transaction (`XAER_NOTA`), and a server is still closing a session after its client.
 pub async fn prepare(server: &Server, xid: &str, change: &str) {
     let mut conn = server.conn().await;
     let session = conn.id();

@@ -325,7 +325,7 @@ async fn run(seed: u64, server: &Server, watcher: &mut Conn) -> Ran {
         }
     }
     if end == End::Whole {
-        // Who does not wait commits; what waited goes on and is rolled back.
+        // Who does not wait commits; what waited continues and is rolled back.
         for op in [Op::Commit, Op::RollBack] {
             for index in 0..script.clients.len() {
                 if end == End::Whole && script.clients[index].pending.is_none() {

@@ -139,7 +139,7 @@ fn a_deciding_ledger_learns_what_a_write_has_overwritten_and_an_answer_overwrite
         ("over its base", deciding(&[write(third(5))]), Some(third(5)), both),
         ("over an answer to that", deciding(&[write(local(6))]), Some(local(6)), both),
         ("beside its base", deciding(&[write(version(5))]), Some(third(6)), &[version(7)]),
-        ("it goes on", deciding(&[write(version(5))]), Some(version(5)), &[]),
+        ("it continues", deciding(&[write(version(5))]), Some(version(5)), &[]),
         ("again", deciding(&[write(third(5))]), Some(version(8)), &[]),
         ("an answer", deciding(&[compensation(third(5))]), Some(local(3)), &[]),
         ("where nobody decides", lww(&[write(third(5))]), None, &[]),

@@ -84,7 +84,7 @@ fn a_destructive_statement_stops_the_channel_until_a_recovery_skips_it() {
     scheduler.skip_statement();
     assert_eq!(hand_out(&mut scheduler)[0].units[0].scn, scn(30));
     assert_eq!((scheduler.watermark().scn, scheduler.stopped().is_none()), (scn(20), true));
-    // The operator's skip is on record: the next recovery finds it among what is applied.
+    // The operator's skip is recorded: the next recovery finds it among what is applied.
     let skipped = vec![ScnRange { first: scn(20), last: scn(20) }];
     let mut scheduler = self::scheduler(config(Consistency::Transaction, 2), skipped);
     scheduler.push(Builder::new(20).statement(DdlKind::Destructive, "t"), 1);

@@ -19,7 +19,7 @@ pub struct Faults {
     pub lost_acks: bool,
     /// Whole transactions arrive in any order, and some again later.
     pub any_order: bool,
-    /// Mutation: rows that lose a unique key are deleted on the spot and nobody is told.
+    /// Mutation: rows that lose a unique key are deleted on the spot and nobody is notified.
     pub no_evictions: bool,
     /// Mutation: the versions of deletes are forgotten.
     pub no_tombstones: bool,

@@ -56,7 +56,7 @@ struct Site {
 
 struct World {
     random: StdRng,
-    /// What a failure is told by.
+    /// What a failure reports.
     name: String,
     rule: Rule,
     /// The sites, as `site_priority` names them.
@@ -170,7 +170,7 @@ impl World {
         }
     }
 
-    /// Every delivery and every hearing that is left; a model that goes on for ever fails here.
+    /// Every delivery and every hearing that is left; a model that continues for ever fails here.
     fn settle(&mut self) {
         for round in 0.. {
             assert!(round < 1_000, "{}: it does not come to an end", self.name);

@@ -16,7 +16,7 @@ use crate::definition::create_table::{DefinitionDigest, show, text_in};
 
 const NAME_CHARACTERS_MAX: usize = 64;
 
-/// Takes the table's metadata lock, for as long as the transaction goes on.
+/// Takes the table's metadata lock, for as long as the transaction continues.
 pub(super) fn lock(table: &TableName) -> String {
     format!("SELECT 1 FROM {} LIMIT 0 FOR UPDATE", table.quoted())
 }

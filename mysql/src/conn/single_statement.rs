@@ -2,7 +2,7 @@
 //!
 //! The driver always asks for multi-statement sessions and cannot send `COM_SET_OPTION`. Its own prepared statements are
 //! no way out, because it rewrites what it takes for a named parameter. So the text travels in hexadecimal, and the server
-//! is told to `PREPARE` it, which fails for anything but a single statement.
+//! is asked to `PREPARE` it, which fails for anything but a single statement.
 //!
 //! Statements that Weft assembles itself do not need this. They contain names only in backticks, and values only as numbers
 //! or in hexadecimal.

@@ -284,7 +284,7 @@ fn an_account_that_cannot_add_a_later_column_is_told_what_that_costs() {
         facts.grants = Grants::parse("weft@%", ["GRANT SELECT ON `weft`.* TO `weft`@`%`"]);
         facts.lacks_own_columns = vec![column.to_owned()];
         let found = crate::check::probe(&deployment(), &BTreeMap::from([(facts.instance.clone(), facts)]));
-        let finding = found.into_iter().find(|one| one.code == "grant-upgrade").expect("it is told");
+        let finding = found.into_iter().find(|one| one.code == "grant-upgrade").expect("it is reported");
         ["primary", "conflict log"].map(|cost| finding.what.contains(cost))
     };
     assert_eq!(told("weft.capture.earlier"), [true, false]);

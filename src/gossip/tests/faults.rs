@@ -90,7 +90,7 @@ async fn sites_that_were_cut_off_for_longer_than_chitchat_remembers_the_dead_fin
     tokio::time::sleep(Duration::from_secs(11 * 60)).await;
     let members = nodes[1].members().borrow().clone();
     assert_eq!((members["n1"].alive, &members["n1"].announcement), (false, &holding(7)), "it is still shown");
-    net.mend();
+    net.heal();
     nodes[0].say(holding(8));
     until_all_see(&nodes, &ALL[..2]).await;
     until(&nodes[1], "told", |members| members["n1"].announcement == holding(8)).await;

@@ -75,7 +75,7 @@ impl Net {
     }
 
     /// From now on everything reaches everyone again.
-    pub(super) fn mend(&self) {
+    pub(super) fn heal(&self) {
         self.state().cut.clear();
     }
 

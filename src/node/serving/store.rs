@@ -97,7 +97,7 @@ impl CaptureStore for InstanceStore {
 
     fn record_stamp(&self, scn: Scn, time: Micros) -> Result<(), StoreError> {
         let mut stamps = self.stamps();
-        // A transaction that is captured again already has the same stamp on record.
+        // A transaction that is captured again already has the same recorded stamp.
         if stamps.newest().is_some_and(|newest| scn <= newest) {
             return Ok(());
         }

@@ -165,7 +165,7 @@ async fn deliveries(handle: &mut PullHandle, count: usize) -> Vec<Scn> {
     let mut seen = Vec::new();
     while seen.len() < count {
         let pulled = timeout(Duration::from_secs(20), handle.pulled.recv()).await;
-        match pulled.unwrap_or_else(|_| panic!("stalled after {seen:?}")).expect("it goes on for ever") {
+        match pulled.unwrap_or_else(|_| panic!("stalled after {seen:?}")).expect("it continues for ever") {
             Pulled::Delivery(delivery, bytes) => {
                 seen.push(delivery.transaction.header.scn);
                 handle.control.credit(bytes);

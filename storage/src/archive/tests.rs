@@ -76,7 +76,7 @@ fn whatever_a_crash_leaves_of_the_newest_file_the_archive_ends_with_a_whole_tran
         let (newest, written) = archive.written().expect("the first file is there");
         let log = &logs[newest.number as usize - 1];
         assert_eq!(archive.listing().end(), Some(at(newest.number, written)));
-        archive.append(&log.bytes[written as usize..]).expect("it goes on from there");
+        archive.append(&log.bytes[written as usize..]).expect("it continues from there");
         if newest.number == 1 {
             archive.begin(about.clone(), &logs[1].bytes).expect("it has room");
         }

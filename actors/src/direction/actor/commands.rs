@@ -169,7 +169,7 @@ impl DirectionState {
         let (target, myself) = (self.args.target.clone(), myself.clone());
         task::spawn(async move {
             match target.may_rewind(to).await {
-                // If the actor is gone, the reply port is dropped and the caller is told to try again.
+                // If the actor is gone, the reply port is dropped and the caller is asked to try again.
                 Ok(()) => drop(myself.cast(DirectionMessage::Rewind(to, reply))),
                 Err(error) => drop(reply.send(Err(error.to_string()))),
             }

@@ -107,7 +107,7 @@ impl DirectionState {
                 self.find(myself, async move { rows::discard(&args, &discards.deliveries).await })
             }
             Gate::Blown(at) => {
-                let held_queue = args.held_queue().expect("only a side line has orders").clone();
+                let held_queue = args.held_queue().expect("only a held-table queue has orders").clone();
                 held_queue.report.update(|report| report.hold = Some(at.clone().hold(args.holding().fuse)));
                 // The binlog does not tell how many rows a cascade deletes.
                 if at.cascades_into.is_none() {

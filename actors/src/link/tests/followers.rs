@@ -24,7 +24,7 @@ fn pull(fixture: &Fixture, after: u64) -> PullHandle {
 async fn first(handle: &mut PullHandle) -> Result<Scn, String> {
     loop {
         let pulled = timeout(Duration::from_secs(60), handle.pulled.recv()).await;
-        let pulled = pulled.expect("in time").expect("it goes on for ever");
+        let pulled = pulled.expect("in time").expect("it continues for ever");
         match &pulled {
             Pulled::Refused { reason, retry } => {
                 assert!(*retry && reason.code == StopCode::NodeNotReady, "{reason}");

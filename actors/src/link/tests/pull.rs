@@ -18,7 +18,7 @@ async fn next(handle: &mut PullHandle) -> Pulled {
     timeout(Duration::from_secs(60), handle.pulled.recv())
         .await
         .expect("in time")
-        .expect("it goes on for ever")
+        .expect("it continues for ever")
 }
 
 #[tokio::test(start_paused = true)]

@@ -140,7 +140,7 @@ async fn a_pull_without_a_position_begins_at_the_stored_start() {
     assert_eq!(frames(&messages).len(), 2);
 }
 
-/// A direction that is told of no change would go on with the server id of the connection's beginning.
+/// A direction that is notified of no change would go on with the server id of the connection's beginning.
 #[tokio::test(start_paused = true)]
 async fn a_pull_ends_when_the_sources_server_id_changes_and_the_next_is_told_the_new_one() {
     let fixture = Fixture::new();

@@ -81,7 +81,7 @@ impl TestRig {
         Ok(are_all_judged)
     }
 
-    /// Whether the last phase alters the table, and a row that the rule wanted is on record as one that could not be written.
+    /// Whether the last phase alters the table, and a row that the rule wanted is recorded as one that could not be written.
     async fn has_unfit_rows(&mut self, run: &Run<'_>, table: usize) -> bool {
         let sql = format!(
             "SELECT 1 FROM weft.conflict WHERE table_name = '{}' AND ruling = 'abandoned'",

@@ -39,7 +39,7 @@ use workers::ProcessPorts;
 
 /// Name of the deployment.
 pub const CLUSTER: &str = "shop";
-/// How long a node that is told to end may take, as the real one.
+/// How long a node that is asked to end may take, as the real one.
 const DRAIN_MAX: Duration = Duration::from_secs(7);
 
 /// What a process is started with.

@@ -59,7 +59,7 @@ pub fn losses_are_on_record(databases: &[&Database]) -> Result<(), Failure> {
     let held: BTreeSet<u64> = databases[0].rows().into_iter().map(|(_, row)| row.value).collect();
     for (value, (table, id)) in written {
         if !held.contains(&value) && !replaced.contains(&value) && !recorded.contains(&row::key(table, id)) {
-            return Err(Failure::new(Violation::NotOnRecord, format!("{table}.{id}={value}")));
+            return Err(Failure::new(Violation::NotRecorded, format!("{table}.{id}={value}")));
         }
     }
     Ok(())

@@ -70,7 +70,7 @@ impl FrameOracle {
         {
             if self.lacks && gtid.sequence as usize <= end.skipped {
                 let what =
-                    format!("capture of {} goes on at {scn}, before where it began anew", instance.name);
+                    format!("capture of {} continues at {scn}, before where it restarted", instance.name);
                 return Err(Failure::new(Violation::LossNotSeen, what));
             }
             self.frames.clear();
@@ -92,7 +92,7 @@ impl FrameOracle {
         if self.lacks && lost.is_none() && scn > self.newest {
             return Err(Failure::new(
                 Violation::LossNotSeen,
-                format!("capture of {} goes on at {scn}", instance.name),
+                format!("capture of {} continues at {scn}", instance.name),
             ));
         }
         self.lacks |= lost.is_some();

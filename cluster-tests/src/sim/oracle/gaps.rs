@@ -44,7 +44,7 @@ pub fn losses_are_on_record(
                 if !has_record(logged, place) && !elsewhere.contains(&(place.0, was)) {
                     let what =
                         format!("{place:?} was {was:?} in the gap of {instance}, until {:?}", logged.end);
-                    return Err(Failure::new(Violation::NotOnRecord, what));
+                    return Err(Failure::new(Violation::NotRecorded, what));
                 }
             }
             unversioned.extend(row.filter(|_| gap.contains(&at) && !logged.foreign).map(|row| (place, row)));

@@ -66,7 +66,7 @@ impl RecordOracle {
         let mut lost = unseen.filter(|(place, version)| newest(*place) != Some(*version));
         match lost.find(|write| !is_on_record(write) && !self.is_delete_before_eviction(write)) {
             Some((place, version)) => {
-                Err(Failure::new(Violation::NotOnRecord, format!("{place:?} of {version:?}")))
+                Err(Failure::new(Violation::NotRecorded, format!("{place:?} of {version:?}")))
             }
             None => Ok(()),
         }

@@ -55,7 +55,7 @@ pub enum Violation {
     /// A change never came to a target, or the greatest version of a key is not what the sites have.
     Lost,
     /// A write was replaced by one that had not seen it, and no site has a record of that.
-    NotOnRecord,
+    NotRecorded,
     /// Sites hold different rows.
     SitesDiffer,
     /// A row lacks its parent, and no site has an open record of that.

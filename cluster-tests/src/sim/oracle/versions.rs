@@ -298,7 +298,7 @@ impl VersionOracle {
         Ok(())
     }
 
-    /// Everything is quiet: each write that lost is on record at one of these.
+    /// Everything is quiet: each write that lost is recorded at one of these.
     ///
     /// # Errors
     /// One is not.

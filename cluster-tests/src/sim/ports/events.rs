@@ -53,7 +53,7 @@ impl Head {
     }
 }
 
-/// What a dump that begins or goes on at the position of a file sends first.
+/// What a dump that begins or continues at the position of a file sends first.
 pub fn file(server_id: u32, at: LogPosition) -> Vec<Vec<u8>> {
     let head = Head { server_id, second: 0, log_pos: 0 };
     let mut rotate = at.log_pos.to_le_bytes().to_vec();

@@ -236,7 +236,7 @@ impl SourceWriter for ModelSource {
                 } else {
                     let skipped = server.database.binlog.partition_point(|logged| logged.end <= at);
                     server.gap_ends.push(GapEnd { epoch, skipped });
-                    saw(Situation::BegunAnew);
+                    saw(Situation::Resynchronized);
                 }
             }
             if (stored.epoch, stored.server_id, &stored.gtid) != (epoch, server_id, &start.gtid) {

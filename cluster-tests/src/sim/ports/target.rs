@@ -83,7 +83,7 @@ impl ModelTarget {
         self.store.load(&self.way.instance.place.direction(self.source.site))
     }
 
-    /// The mark as a recovery is told of it.
+    /// The mark as a recovery reads it.
     fn reported(&self, mark: Mark) -> Mark {
         match (self.way.setup.mutation, self.remembered()) {
             (Some(Mutation::NoMarks), _) => self.first(Scn::of_transaction(1, 1, 4)),

@@ -98,7 +98,7 @@ impl World {
         changing.or_else(|| self.left_to_operate()).or_else(at_places)
     }
 
-    /// Nobody waits for a site that stands still until a person comes, but what was captured there before goes on to
+    /// Nobody waits for a site that stands still until a person comes, but what was captured there before continues to
     /// the others.
     pub(super) fn unsettled_at(&self, place: ModelInstanceId) -> Option<String> {
         let site = &self.sites[place.site];

@@ -22,7 +22,7 @@ pub enum FaultEvent {
     Node(usize, usize, NodeEvent),
     Server(ModelInstanceId, ServerEvent),
     Cut(Links),
-    Mend(Links),
+    Heal(Links),
     /// Most milliseconds on the way, within a site and between two.
     Delays([u64; 2]),
     /// Whether the clocks of a site's nodes are days ahead, and those of its servers.
@@ -40,7 +40,7 @@ pub enum NodeEvent {
     PowerOff,
     /// The machine is replaced by a new one, with an empty disk.
     Replace,
-    /// The process is told to end.
+    /// The process is asked to end.
     Leave,
     Start,
     /// As by SIGSTOP.
@@ -75,7 +75,7 @@ enum FaultKind {
     Leave,
     Freeze,
     FillDisk,
-    /// Another one serves in its place when it goes on with what it has in hand.
+    /// Another one serves in its place when it continues with what it has in hand.
     FreezeServing,
     /// The same, while it reaches its database and the other sites.
     IsolateServing,
@@ -241,7 +241,7 @@ impl Faults {
     }
 
     fn cut(&mut self, lasts_ms: u64, links: Links) {
-        self.during(lasts_ms, [FaultEvent::Cut(links.clone()), FaultEvent::Mend(links)]);
+        self.during(lasts_ms, [FaultEvent::Cut(links.clone()), FaultEvent::Heal(links)]);
     }
 
     fn isolate_site(&mut self, sites: &[ModelSite], site: usize, lasts_ms: u64) {

@@ -31,7 +31,7 @@ impl World {
             FaultEvent::Node(site, node, event) => self.inject_node_fault(*site, *node, *event),
             FaultEvent::Server(place, event) => self.inject_server_fault(*place, *event),
             FaultEvent::Cut(links) => links.iter().for_each(|(from, to)| self.net.cut(from, to)),
-            FaultEvent::Mend(links) => links.iter().for_each(|(from, to)| self.net.heal(from, to)),
+            FaultEvent::Heal(links) => links.iter().for_each(|(from, to)| self.net.heal(from, to)),
             FaultEvent::Delays(delays_ms) => self.net.set_delays_ms(*delays_ms),
             FaultEvent::Clocks { site, nodes, servers } => {
                 let site = &self.sites[*site];

@@ -105,7 +105,7 @@ impl RawClient {
         Ok(self.list()?.into_iter().map(|packet| packet[1..].to_vec()).collect())
     }
 
-    /// The next event of this type, of a dump that goes on.
+    /// The next event of this type, of a dump that continues.
     pub fn next_of(&mut self, kind: u8) -> Result<Vec<u8>, ErrorCode> {
         std::iter::repeat_with(|| self.read())
             .find(|packet| packet.as_ref().map_or(true, |packet| packet[5] == kind))

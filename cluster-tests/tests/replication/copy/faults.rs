@@ -52,7 +52,7 @@ async fn a_copy_goes_on_where_it_was_whoever_is_killed() {
         }
         let stored: Vec<u64> =
             bj.query("SELECT JSON_VALUE(body, '$.rows_filled') FROM weft.copy WHERE table_name > ''").await;
-        assert!(stored[0] + 2 * RATE >= rows, "it had {rows} rows, and goes on behind {stored:?}");
+        assert!(stored[0] + 2 * RATE >= rows, "it had {rows} rows, and continues after {stored:?}");
     }
     beyond(&deployment, rows + RATE / 2).await;
     hurry(&deployment).await;

@@ -44,7 +44,7 @@ async fn filled_sites_are_made_equal_and_no_right_row_is_lost(flavour: Flavour) 
     assert_eq!(bj.text(KINDS).await, [old, own]);
     let gone =
         "SELECT COUNT(*) FROM weft.conflict WHERE ruled_by = 'copy' AND JSON_VALUE(incoming, '$.id') = '-3'";
-    assert!(rows > 5_000 || sh.text(gone).await == ["1"], "what lost its unique value is on record");
+    assert!(rows > 5_000 || sh.text(gone).await == ["1"], "what lost its unique value is recorded");
 }
 
 #[tokio::test]
@@ -79,7 +79,7 @@ async fn what_is_written_at_the_target_meanwhile_wins_and_what_it_replaces_is_on
     .await;
     wait_rows(sh, "SELECT JSON_VALUE(local, '$.id') FROM weft.conflict ORDER BY 1", &["4999", "5000"]).await;
 
-    // The source does not hear of the target's writes, and goes on sending the rows that they have beaten.
+    // The source does not hear of the target's writes, and keeps sending the rows that they have beaten.
     weft(deployment, "channel pause orders --to sh.main", 0).await;
     bj.execute("INSERT INTO shop.users VALUES (7000, 'for a while', 4000)").await;
     edit(deployment, "rows = 50", "rows = 3000");

@@ -22,7 +22,7 @@ async fn changes_come_late_also_where_their_session_sets_its_own_time_and_lag_is
         wait_until(PATIENCE, "a heartbeat", async || sh.query(beat).await.pop().ok_or("none".to_owned()))
             .await;
     let before = SystemTime::UNIX_EPOCH + Duration::from_micros(before);
-    let elapsed = || before.elapsed().expect("the clock goes on");
+    let elapsed = || before.elapsed().expect("the clock continues");
     sh.execute("USE shop; SET timestamp = 1000000000; INSERT INTO t VALUES (1, 1); SET timestamp = 2000000000; INSERT INTO t VALUES (2, 2)").await;
     wait_rows(bj, "SELECT id FROM shop.t WHERE id = 1", &["1"]).await;
     assert!(elapsed() >= Duration::from_secs(6), "{:?}", elapsed());

@@ -217,7 +217,7 @@ async fn who_has_read_what_a_promoted_replica_lacks_is_told_so(flavour: Flavour)
     promote(&replica).await;
     replica.execute("INSERT INTO shop.t VALUES (3)").await;
     let is_told = async || {
-        wait_until(PATIENCE, "the reader is told", async || {
+        wait_until(PATIENCE, "the reader is notified", async || {
             // Heartbeats that were lost with it stand behind its position.
             let mut at = lost.clone();
             loop {

@@ -206,7 +206,7 @@ async fn a_reader_ahead_of_the_surviving_site_is_told_which_changes_it_lacks_and
     wait_until(PATIENCE, "nothing is unreceived", async || {
         let mut level = Upserted::after(&reader.position);
         level.poll(&pair.deployment, BJ, "wait=1ms").await;
-        let notice = level.notices.pop().expect("it is told");
+        let notice = level.notices.pop().expect("it is reported");
         let is_level = notice["unreceived"].as_array().is_some_and(Vec::is_empty);
         if is_level && notice["repeats"] == true { Ok(()) } else { Err(notice.to_string()) }
     })

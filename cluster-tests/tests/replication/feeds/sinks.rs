@@ -194,7 +194,7 @@ async fn kafka_gets_keys_tombstones_and_statements_apart_and_a_feed_that_stands_
     site.server.execute("USE shop; INSERT INTO t VALUES (1); UPDATE t SET id = 2; TRUNCATE t").await;
     let truncated =
         async || webhook.lines().iter().any(|line| line["op"] == "t").then_some(()).ok_or(String::new());
-    wait_until(PATIENCE, "the other feed goes on", truncated).await;
+    wait_until(PATIENCE, "the other feed continues", truncated).await;
     kafka.restart();
     // Each topic has a broker of its own, and which one is reached first is chance.
     let (statements, records) = wait_until(PATIENCE, "both topics have it all", async || {

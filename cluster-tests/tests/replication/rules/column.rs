@@ -128,7 +128,7 @@ async fn the_row_of_the_site_that_is_named_first_wins_though_it_is_older(flavour
             "local-won | upheld | one change followed the other",
         ]
     );
-    // Nothing goes on for ever, and what was decided can be changed again.
+    // Nothing continues for ever, and what was decided can be changed again.
     pair.bj.execute("UPDATE shop.t SET v = 'later' WHERE id < 4").await;
     pair.settled().await;
     let later: Vec<u64> = pair.sh.query("SELECT COUNT(*) FROM shop.t WHERE v = 'later'").await;

@@ -122,7 +122,7 @@ async fn many_conflicts_that_are_more_than_a_packet_together_are_all_on_record()
     }
 }
 
-/// It was on record as deleted, and an operator who wanted it back deleted the other one.
+/// It was recorded as deleted, and an operator who wanted it back deleted the other one.
 #[tokio::test]
 async fn a_large_row_that_loses_to_the_last_write_is_on_record_whole() {
     let mut pair = pair(Flavour::MariaDb, 4, "").await;

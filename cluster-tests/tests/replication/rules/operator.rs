@@ -84,7 +84,7 @@ async fn the_row_that_lost_comes_back_exactly_at_all_sites_while_nothing_came_af
     let lost: Vec<String> = pair.sh.text("SELECT CONCAT(n) FROM shop.wide ORDER BY id").await;
     assert_eq!(lost, ["2.000", "2.000", "2.000"], "the later changes stand");
 
-    // What was skipped has no row on record.
+    // What was skipped has no recorded row.
     let skipped = "INSERT INTO weft.conflict (channel, source, scn, incoming, verdict) VALUES ('orders', 'bj.main', '', \
                    'no row', 'skipped')";
     pair.sh.execute(skipped).await;

@@ -130,7 +130,7 @@ async fn one_way_neither_rows_nor_statements_are_applied_again(flavour: Flavour)
     sites.assert_told_of_repeats();
 }
 
-/// Its GTID is in no mark, and the direction goes on behind it.
+/// Its GTID is in no mark, and the direction continues after it.
 async fn the_last_change_by_rows_is_known_to_a_node_that_was_restarted(flavour: Flavour) {
     let mut sites = Sites::of(flavour, STOCK, &format!("{ONE_WAY}consistency = \"row\"\n"), both).await;
     sites.primary.execute("UPDATE shop.stock SET n = 1").await;

@@ -157,7 +157,7 @@ async fn assert_delivered(pair: &mut Pair) {
     assert_eq!(status, Some(0), "{out}{err}");
 }
 
-/// Packs what is left: of the servers a dump each, which loads without a trace in the binlog, and goes on with its
+/// Packs what is left: of the servers a dump each, which loads without a trace in the binlog, and continues with its
 /// GTIDs.
 async fn keep(pair: &Pair) {
     let directory = pair.deployment.directory.path();

@@ -70,7 +70,7 @@ async fn column_of_the_source_flows_while_it_says_nothing() {
         .await;
     assert!(
         matches!(apply_altered(&mut session, &delivery).await, Outcome::Ok),
-        "it goes on once the target fits"
+        "it continues once the target fits"
     );
     assert_eq!(pair.target.text("SELECT * FROM s.t").await, ["1|2|it's|5"]);
 }

@@ -349,7 +349,7 @@ async fn conflicts_that_a_rule_has_not_decided_are_kept_however_many() {
     assert_eq!(record_600(true).await.len(), 600);
 }
 
-/// What an update was made upon is told by its old row where no version tells: every type has to compare.
+/// What an update was made upon is identified by its old row if it has no version: every type has to compare.
 #[tokio::test]
 async fn a_row_is_told_from_the_one_that_a_change_was_made_upon() {
     let of_mariadb =

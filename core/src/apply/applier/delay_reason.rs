@@ -150,7 +150,7 @@ mod tests {
             held_up("bj.main", &CurrentBatch { taken: seconds(taken), doing, retried })
                 .expect("it takes long")
         };
-        assert!(!locked(8, None).is_stalled, "that happens too, and is told");
+        assert!(!locked(8, None).is_stalled, "that happens too, and is reported");
         let is_stalled = locked(30, Some((ShardActivity::Locking, seconds(5))));
         assert!(
             is_stalled.is_stalled

@@ -134,7 +134,11 @@ fn rows_without_all_columns_are_whole_and_say_what_they_lack() {
     let left_out = transaction.missing.take_left_out();
     assert_eq!(left_out.len(), 1, "one table");
     assert_eq!(left_out[0].columns, BTreeSet::from([1]));
-    assert_eq!(transaction.missing, MissingRows::default(), "whether anything is missing hangs on the table");
+    assert_eq!(
+        transaction.missing,
+        MissingRows::default(),
+        "whether anything is missing depends on the table"
+    );
     let unknown: Vec<Vec<u8>> = [events[0].clone(), events[2].clone()].into();
     assert_eq!(assemble(&unknown), Err(AssembleError::NoTableMap { table_id: 9 }));
 }

@@ -240,7 +240,7 @@ fn a_node_that_cannot_get_at_what_it_needs_gives_way_to_one_that_says_it_can_and
     assert_eq!(say(&mut facts, "b", Reach::NOTHING), (0, "a".to_owned()), "the database is down");
     assert_eq!(say(&mut facts, "c", Reach::database_and(0)), (1, "c".to_owned()));
     facts.nodes.get_mut("b").expect("there").copies.clear();
-    assert_eq!(say(&mut facts, "b", Reach::database_and(1)), (0, "c".to_owned()), "b would begin anew");
+    assert_eq!(say(&mut facts, "b", Reach::database_and(1)), (0, "c".to_owned()), "b would start again");
     assert_eq!(say(&mut facts, "a", Reach::database_and(1)), (1, "a".to_owned()));
 }
 

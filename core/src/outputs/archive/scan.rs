@@ -174,7 +174,7 @@ mod tests {
             assert_eq!((scanner.whole().position, scanner.fed()), (end, length));
             assert_eq!(scanner.whole().gtids.has(&Gtid::mariadb(0, 1, 2)), count >= 2);
             scanner.rewind();
-            scanner.feed(&[&some[end as usize..], rest].concat()).expect("it goes on from there");
+            scanner.feed(&[&some[end as usize..], rest].concat()).expect("it continues from there");
             assert_eq!(
                 (scanner.whole().position, scanner.whole().gtids.to_string()),
                 (ends[2], "0-1-3".into())

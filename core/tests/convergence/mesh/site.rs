@@ -160,7 +160,7 @@ impl Site {
         self.frames.push(Transaction { header, raw });
     }
 
-    /// Another node goes on, which has nothing but the frames.
+    /// Another node continues, which has nothing but the frames.
     pub fn fail_over(&mut self) {
         let mut ledger = Ledger::default();
         ledger.set_window(WINDOW_US);

@@ -107,7 +107,7 @@ async fn a_follower_that_is_killed_again_and_again_holds_the_masters_bytes_and_t
     b.follow(&site, "a").await;
     b.reaches(a.args.buffer.newest().unwrap()).await;
     capture_one(&a.args, large, false);
-    assert_eq!(Some(stores[1].resets()), resets, "it goes on with what it has");
+    assert_eq!(Some(stores[1].resets()), resets, "it continues with what it has");
 
     b.capture().await;
     b.listen(&site, []);

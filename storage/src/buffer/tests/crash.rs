@@ -54,7 +54,7 @@ fn what_was_seen_before_a_kill_is_there_in_order() {
             let number = line.rsplit_once("seen ").and_then(|(_, pos)| pos.parse().ok());
             seen = number.unwrap_or(seen);
         }
-        // Not at a boundary that the parent chose: the child goes on meanwhile.
+        // Not at a boundary that the parent chose: the child continues meanwhile.
         child.kill().unwrap();
         child.wait().unwrap();
         for line in lines.map_while(Result::ok) {

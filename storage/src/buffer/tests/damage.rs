@@ -100,7 +100,7 @@ proptest! {
             oldest.is_some_and(|oldest| scn > oldest) && newest.is_some_and(|newest| scn <= newest)
         };
         prop_assert_eq!(&left, &whole_history(upto).into_iter().filter(between).collect::<Vec<_>>());
-        // Capture goes on after the newest, and all of it is there at the next start.
+        // Capture continues after the newest, and all of it is there at the next start.
         buffer.begin(scn(0)).unwrap();
         let from = newest.unwrap_or(scn(0));
         let missing = |transaction: &Transaction| transaction.header.scn.transaction() > from;

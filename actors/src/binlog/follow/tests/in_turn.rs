@@ -108,7 +108,7 @@ impl Play {
         for node in &self.nodes {
             node.reaches(newest).await;
         }
-        // What moves without frames is told within half a second.
+        // What moves without frames is reported within half a second.
         tokio::time::sleep(Duration::from_secs(2)).await;
         for node in &self.nodes {
             check(node, &alone);
