@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use weft_core::capture::binlog::primary::LastCaptured;
 use weft_core::capture::ledger::Ledger;
 use weft_core::capture::ledger::clock_jump::ClockJumpGuard;
-use weft_core::capture::pipeline::{CaptureEngine, CapturePass};
+use weft_core::capture::pipeline::{CaptureEngine, CapturePass, StopProgress, UnclearedStop};
 use weft_core::capture::stamp::heartbeat_time;
 use weft_core::common::scn::{LogPosition, Scn};
 use weft_core::common::stop::StopCode;
@@ -53,9 +53,7 @@ pub async fn run(
         note_progress(args);
     }
     let began_at = LogPosition { log_index: place.log_index, log_pos: place.log_pos };
-    // Transactions that left no frame are read again, so the error can lie far beyond the start.
-    let failed_after = args.status_cell.get().failed_after.filter(|(epoch, _)| *epoch == place.epoch);
-    let stopped_at = failed_after.map_or(began_at, |(_, position)| position.max(began_at));
+    let stop = UnclearedStop::new(place.epoch, began_at, args.status_cell.get().failed_after);
     let mut meets_nothing = pin!(tokio::time::sleep(HEALTHY_AFTER));
     let mut pipe = CaptureDriver::new(args.clone(), &place, CapturePass::First).await?;
     let metrics = CaptureMetrics::new(&args.instance);
@@ -92,11 +90,15 @@ pub async fn run(
         // Readers take the announced position for the end of the buffer, so the frames are published first.
         output.store(|buffer| buffer.publish()).await?;
         metrics.read(events.len(), events.bytes());
-        if was_stopped && pipe.engine().position() > stopped_at {
-            was_stopped = false;
-            note_progress(args);
-        } else if was_stopped && pipe.engine().position() > before {
-            meets_nothing.as_mut().reset(tokio::time::Instant::now() + HEALTHY_AFTER);
+        match was_stopped.then(|| stop.progress(before, pipe.engine().position())) {
+            Some(StopProgress::Passed) => {
+                was_stopped = false;
+                note_progress(args);
+            }
+            Some(StopProgress::Approaching) => {
+                meets_nothing.as_mut().reset(tokio::time::Instant::now() + HEALTHY_AFTER);
+            }
+            Some(StopProgress::Unmoved) | None => {}
         }
         tell(args, pipe.engine());
         // The readers that were just woken are in this thread's queue, and no other thread can run them.

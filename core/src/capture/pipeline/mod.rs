@@ -18,6 +18,7 @@
 //! | `prepared`, `xa_search` | prepared XA transactions, including those from before the dump began |
 //! | `server_gtids` | GTIDs from before the dump began that left no frame |
 //! | `binlog_filter` | detecting binlog filters that hide replicated tables |
+//! | `uncleared_stop` | when the error that stopped capture counts as fixed |
 
 mod binlog_filter;
 mod commit;
@@ -32,6 +33,7 @@ mod server_gtids;
 mod stamper;
 #[cfg(test)]
 mod tests;
+mod uncleared_stop;
 mod xa_search;
 
 pub use binlog_filter::refuse_unlogged;
@@ -40,3 +42,4 @@ pub use engine::{CaptureConfig, CaptureEngine, DumpStart};
 pub use error::EngineError;
 pub use server_gtids::ListedGtids;
 pub use stamper::CapturePass;
+pub use uncleared_stop::{StopProgress, UnclearedStop};
