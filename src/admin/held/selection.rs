@@ -116,6 +116,22 @@ impl HeldSelection {
         };
         all.into_iter().filter_map(narrow).collect()
     }
+
+    /// How many of the named changes are in none of the `chosen` groups. A statement can wait in several groups.
+    fn count_gone(&self, chosen: &[(HeldTables, bool)]) -> u64 {
+        let mut numbers: BTreeSet<u32> = self.numbers.iter().copied().collect();
+        let mut statements: BTreeSet<&SelectedStatement> = self.statements.iter().collect();
+        for (one, is_selected) in chosen {
+            if let Some(number) = one.held.number {
+                numbers.remove(&number);
+            }
+            let held = one.held.scn.as_ref().filter(|_| *is_selected);
+            for scn in held.into_iter().chain(one.waiting.iter().map(|waiting| &waiting.scn)) {
+                statements.remove(&one.selected(scn));
+            }
+        }
+        (numbers.len() + statements.len()) as u64
+    }
 }
 
 impl HeldTables {
@@ -148,7 +164,7 @@ pub(in crate::admin) async fn pass_selection(
     if destroys {
         require_admin(state.as_ref(), &caller, &change).await?;
     }
-    let gone = (selection.numbers.len() + selection.statements.len()).saturating_sub(texts.len()) as u64;
+    let gone = selection.count_gone(&chosen);
     let work = move |state: Arc<dyn AdminState>| async move {
         Ok::<_, CommandError>(pass(state.as_ref(), &chosen).await)
     };
