@@ -180,6 +180,20 @@ async fn a_column_that_both_sites_change_otherwise_is_held_at_both_with_both_sta
 }
 
 #[tokio::test]
+async fn statements_that_two_sites_ran_in_different_orders_do_not_run_again() {
+    let pair = Pair::start(TABLES, TWO_WAYS).await;
+    let Pair { sh, bj, deployment } = &pair;
+    both(&pair, "pause").await;
+    sh.execute("ALTER TABLE shop.t ADD w INT; ALTER TABLE shop.t ADD INDEX (v)").await;
+    bj.execute("ALTER TABLE shop.t ADD INDEX (v); ALTER TABLE shop.t ADD w INT").await;
+    both(&pair, "resume").await;
+    wait_settled(bj, "ADD INDEX", "needless").await;
+    wait_settled(sh, "ADD w", "needless").await;
+    wait_alike(deployment, &[sh, bj]).await;
+    assert_eq!([logged(sh, "ADD INDEX").await, logged(bj, "ADD INDEX").await], [1, 1]);
+}
+
+#[tokio::test]
 async fn a_unique_index_that_duplicates_refuse_lets_rows_pass_and_comes_once_one_of_them_is_changed() {
     let pair = Pair::start(TABLES, TWO_WAYS).await;
     let Pair { sh, bj, deployment } = &pair;
