@@ -5,6 +5,8 @@
 #[cfg(feature = "servers")]
 pub mod bench;
 #[cfg(feature = "servers")]
+pub mod browser;
+#[cfg(feature = "servers")]
 pub mod collector;
 #[cfg(feature = "servers")]
 pub mod debezium;
@@ -14,6 +16,8 @@ pub mod differential;
 pub mod disguise;
 #[cfg(feature = "servers")]
 pub mod events;
+#[cfg(feature = "servers")]
+pub mod gateway;
 pub mod manual;
 #[cfg(feature = "servers")]
 pub mod network;

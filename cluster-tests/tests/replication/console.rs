@@ -1,10 +1,11 @@
 //! Runs the browser tests in `console-tests/` against the web console of two real sites.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
+use cluster_tests::browser::chromium_or_skip;
 use cluster_tests::nodes::{Deployment, PATIENCE, wait_equal};
 use cluster_tests::servers::{Server, ServerOptions};
 use cluster_tests::wait::wait_until;
@@ -58,18 +59,6 @@ async fn slow_writes_are_switched_over_and_a_home_map_is_shown_in_a_browser() {
     browse(&mut World::start(1).await, &chromium, "traffic").await;
 }
 
-fn chromium_or_skip() -> Option<PathBuf> {
-    let found = chromium();
-    if found.is_none() {
-        assert!(
-            std::env::var_os("CI").is_none(),
-            "chromium is missing: scripts/install-deps test installs it"
-        );
-        eprintln!("skipped: there is no chromium here; scripts/install-deps test installs it");
-    }
-    found
-}
-
 /// Runs one project of `playwright.config.js`.
 async fn browse(world: &mut World, chromium: &Path, project: &str) {
     let door = TcpListener::bind("127.0.0.1:0").await.expect("a loopback port");
@@ -102,12 +91,6 @@ async fn browse(world: &mut World, chromium: &Path, project: &str) {
         }
     };
     assert!(status.success(), "the browser saw something else; its pictures are in {}", output.display());
-}
-
-fn chromium() -> Option<PathBuf> {
-    let named = std::env::var_os("WEFT_CHROMIUM").map(PathBuf::from);
-    let installed = ["/usr/bin/chromium-headless-shell", "/usr/bin/chromium"].map(PathBuf::from);
-    named.or_else(|| installed.into_iter().find(|path| path.is_file())).filter(|path| path.is_file())
 }
 
 /// Gets what the tests need of npm, as the lock file says, unless it is there.
