@@ -117,6 +117,9 @@ pub struct InstanceSurvey<Code = &'static str> {
 /// # Errors
 /// A variable or password file of the instance is missing.
 pub async fn survey(deployment: &Deployment, instance: &Instance) -> Result<InstanceSurvey, ConfigError> {
+    if instance.global.is_some() {
+        return Ok(InstanceSurvey { findings: Vec::new(), facts: None });
+    }
     let servers = instance.servers()?;
     let gathered = gather_all(deployment, instance, &servers).await?;
     let mut findings = gathered.unreachable;
@@ -192,6 +195,9 @@ fn probe(deployment: &Deployment, facts: &BTreeMap<String, InstanceFacts>) -> Ve
 /// The deployment has no such instance.
 pub async fn fatal(deployment: &Deployment, instance: &str) -> Result<Vec<Finding>, ConfigError> {
     let instance = &deployment.instances[instance];
+    if instance.global.is_some() {
+        return Ok(Vec::new());
+    }
     let gathered = gather_all(deployment, instance, &instance.servers()?).await?;
     // If the primary was made read-only, the node must still deliver the rest of its binlog.
     let was_primary =

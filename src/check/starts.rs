@@ -56,6 +56,9 @@ pub(super) async fn look(
 /// # Errors
 /// A variable or password file of the instance is missing.
 pub async fn started_channels(instance: &Instance) -> Result<Option<BTreeSet<String>>, ConfigError> {
+    if instance.global.is_some() {
+        return Ok(Some(BTreeSet::new()));
+    }
     Ok(begun_at(&instance.name, &instance.servers()?).await.map(|begun| begun.into_keys().collect()))
 }
 

@@ -3,6 +3,7 @@
 mod deciders;
 mod failover;
 mod feeds;
+mod globals;
 mod homes;
 mod paths;
 mod relay;
@@ -156,10 +157,14 @@ impl Deployment {
         self.directions().filter(move |(_, direction)| self.instances[&direction.to].site == site)
     }
 
-    /// Returns whether a channel or feed reads from the instance (full name), or its binlog is archived.
+    /// Returns whether a channel or feed reads from the instance (full name), its binlog is archived, or it is a
+    /// member of a global instance.
     pub fn is_source(&self, instance: &str) -> bool {
         let is_archived = self.instances.get(instance).is_some_and(|instance| instance.binlog.is_some());
-        is_archived || self.is_read_by_channel(instance) || self.feeds_from(instance).next().is_some()
+        is_archived
+            || self.is_read_by_channel(instance)
+            || self.feeds_from(instance).next().is_some()
+            || self.globals_of(instance).next().is_some()
     }
 
     pub fn is_read_by_channel(&self, instance: &str) -> bool {
@@ -282,6 +287,7 @@ impl TryFrom<(&Path, &RawDeployment)> for Deployment {
             check_name(&format!("channels.{name}"), name)?;
             deployment.add_channel(Channel::check(name, raw_channel)?)?;
         }
+        deployment.check_globals()?;
         deployment.add_feeds(raw)?;
         deployment.groups = deciders::groups(&deployment);
         check_one_way_into_two_way(&deployment)?;
@@ -307,10 +313,6 @@ fn check_name(key: &str, name: &str) -> Result<(), ConfigProblem> {
 
 impl Deployment {
     fn add_instance(&mut self, new: Instance) -> Result<(), ConfigProblem> {
-        let key = |instance: &Instance| {
-            let short = instance.name.split_once('.').map_or("", |(_, short)| short);
-            format!("sites.{}.instances.{short}", instance.site)
-        };
         for other in self.instances.values() {
             let (what, fix) = if other.id == new.id {
                 ("the names of the two instances hash to the same internal id", "rename one of them")
@@ -320,8 +322,8 @@ impl Deployment {
                 continue;
             };
             return Err(ConfigProblem::Clash {
-                key: key(&new),
-                other: key(other),
+                key: new.key(),
+                other: other.key(),
                 what: what.to_owned(),
                 fix: fix.to_owned(),
             });

@@ -10,6 +10,7 @@ use weft_core::common::instance::InstanceId;
 
 use super::archive::{BinlogArchive, BinlogListener};
 use super::error::{ConfigError, ConfigProblem};
+use super::global::GlobalOptions;
 use super::raw::{RawApply, RawHeartbeat, RawInstance, RawInstanceTls, RawTlsMode};
 use super::security::path_template;
 use super::template::{Lookup, Secret, Template, process_environment, read_secret};
@@ -34,8 +35,10 @@ pub struct Instance {
     pub heartbeat: Option<Duration>,
     /// `None` if the instance's binlog is not archived.
     pub binlog: Option<BinlogArchive>,
+    /// Set if the instance is the merged binlog of other instances. It then has a `binlog`, and no servers.
+    pub global: Option<GlobalOptions>,
     file: PathBuf,
-    /// In the file's order; at least one.
+    /// In the file's order. Only a global instance has none.
     urls: Vec<ServerUrl>,
     /// Key and path; relative paths begin at the configuration file's directory.
     password_file: Option<(String, Template)>,
@@ -144,7 +147,8 @@ impl Instance {
         raw: &RawInstance,
     ) -> Result<Instance, ConfigProblem> {
         let key = format!("sites.{site}.instances.{short}");
-        let urls = parse_urls(&key, raw)?;
+        let global = GlobalOptions::check(&key, raw)?;
+        let urls = if global.is_some() { Vec::new() } else { parse_urls(&key, raw)? };
         let of = |name: &str| format!("{key}.{name}");
         let buffer =
             within(&of("buffer"), raw.buffer, ByteSize::gib(64), ByteSize::mib(256), ByteSize::gib(1 << 20))?;
@@ -162,6 +166,7 @@ impl Instance {
         let conflict_window = within(&of("conflict_window"), window.0, window.1, window.2, window.3)?;
         let heartbeat = match raw.heartbeat {
             Some(RawHeartbeat::Off) => None,
+            None if global.is_some() => None,
             None => Some(Duration::from_secs(1)),
             Some(RawHeartbeat::Every(span)) => {
                 let most = Span::secs(3_600);
@@ -183,12 +188,19 @@ impl Instance {
             conflict_window: conflict_window.0,
             heartbeat,
             binlog,
+            global,
             file: file.to_owned(),
             urls,
             password_file,
             tls: InstanceTls::check(&of("tls"), raw.tls.as_ref())?,
             apply: raw.apply.as_ref().map(|raw| ApplySettings::check(&of("apply"), raw)).transpose()?,
         })
+    }
+
+    /// The key of the instance's section.
+    pub fn key(&self) -> String {
+        let short = self.name.split_once('.').map_or("", |(_, short)| short);
+        format!("sites.{}.instances.{short}", self.site)
     }
 
     /// `host:port` of each server, as the file has it.
@@ -199,7 +211,7 @@ impl Instance {
     /// How to reach the instance's servers, in the file's order; at least one.
     ///
     /// # Errors
-    /// A variable that is not set, a password file that cannot be read.
+    /// A variable is not set, a password file cannot be read, or this is a global instance.
     pub fn servers(&self) -> Result<Vec<ServerAccess>, ConfigError> {
         self.servers_with(&process_environment)
             .map_err(|problem| ConfigError { file: self.file.clone(), problem })
@@ -240,6 +252,13 @@ impl Instance {
     }
 
     pub(super) fn servers_with(&self, lookup: Lookup<'_>) -> Result<Vec<ServerAccess>, ConfigProblem> {
+        if self.global.is_some() {
+            return Err(ConfigProblem::Unsupported {
+                key: format!("{}.global", self.key()),
+                what: format!("this for the global instance {}, which has no database server", self.name),
+                fix: "use its members instead".to_owned(),
+            });
+        }
         let from_file = match &self.password_file {
             Some((key, path)) => read_secret(key, &self.beside(&path.resolve(lookup)?))?,
             None => String::new(),

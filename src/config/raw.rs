@@ -2,6 +2,7 @@
 //! modules of `config` validate the values.
 
 pub mod alerts;
+pub mod global;
 pub mod home;
 mod reader;
 pub(super) mod retired;
@@ -124,6 +125,7 @@ pub struct RawInstance {
     pub conflict_window: Option<Span>,
     pub heartbeat: Option<RawHeartbeat>,
     pub binlog: Option<RawBinlog>,
+    pub global: Option<global::RawGlobal>,
 }
 
 #[derive(Debug, Deserialize)]

@@ -7,15 +7,16 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use futures::future::{join_all, join5};
+use futures::FutureExt;
+use futures::future::{Either, join_all, join5};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use weft_actors::node::instance_worker::{InstanceWorker, ReachCheck, Role};
 use weft_actors::ports::archive::WritableArchive;
 use weft_actors::shared_cell::SharedCell;
 use weft_actors::task;
-use weft_core::cluster::site::ReachObservation;
 use weft_core::cluster::site::health::{DependencyHealth, HealthThresholds};
+use weft_core::cluster::site::{Reach, ReachObservation};
 use weft_core::common::time::Micros;
 
 use crate::node::operators::{conflicts, switchover, watch};
@@ -49,14 +50,19 @@ impl BackgroundTasks {
 pub fn start_background_tasks(state: Arc<NodeState>, runtime: Arc<Runtime>) -> BackgroundTasks {
     BackgroundTasks(task::spawn(task::vital("monitoring databases, copies and feeds", async move {
         let monitors = runtime.workers.iter().map(|worker| {
-            let servers = runtime.servers[&worker.instance].clone();
+            let Some(servers) = runtime.servers.get(&worker.instance).cloned() else {
+                return Either::Left(keep_judging_global(&runtime, worker));
+            };
             let answered = SharedCell::default();
-            join5(
-                keep_asking(servers, answered.clone()),
-                ConnectivityMonitor::new(&state, &runtime, worker, answered).keep_looking(),
-                unlogged_cascades::keep_looking(&runtime, worker),
-                auto_increment::keep_looking(&runtime, worker),
-                conflicts::keep_counting(&runtime, worker),
+            Either::Right(
+                join5(
+                    keep_asking(servers, answered.clone()),
+                    ConnectivityMonitor::new(&state, &runtime, worker, answered).keep_looking(),
+                    unlogged_cascades::keep_looking(&runtime, worker),
+                    auto_increment::keep_looking(&runtime, worker),
+                    conflicts::keep_counting(&runtime, worker),
+                )
+                .map(drop),
             )
         });
         let router = &state.switchovers.0;
@@ -76,6 +82,34 @@ pub fn start_background_tasks(state: Arc<NodeState>, runtime: Arc<Runtime>) -> B
             watch::attend(&runtime, &*state.repairs.sites)
         );
     })))
+}
+
+/// Scores this node for a global instance, which needs a working disk and a connection to every member.
+async fn keep_judging_global(runtime: &Runtime, worker: &InstanceWorker) {
+    let is_member = |other: &&Arc<InstanceWorker>| {
+        let global = runtime.neighbours.deployment.global(&worker.instance);
+        global.is_some_and(|global| global.has_member(&other.instance))
+    };
+    let members: Vec<&Arc<InstanceWorker>> = runtime.workers.iter().filter(is_member).collect();
+    loop {
+        let role = worker.role.borrow().clone();
+        let serves = matches!(role, Role::Serve { .. });
+        let sight = ReachObservation {
+            serves,
+            fails_here: runtime
+                .archives
+                .get(&worker.instance)
+                .is_some_and(|plan| plan.archive.0.is_failing()),
+            lacks_history: false,
+            database: true,
+            // A member that no node reaches lowers all scores alike, so the instance stays where it is.
+            heard: members.iter().filter(|member| member.reach() != Some(Reach::NOTHING)).count(),
+            served_with: runtime.neighbours.served_with(&worker.instance),
+        };
+        let reach = sight.judge().filter(|_| !matches!(role, Role::Rest | Role::Leave));
+        worker.reach_check.update(|known| *known = reach.map(|reach| ReachCheck { reach, serves }));
+        sleep(LOOK_EVERY).await;
+    }
 }
 
 /// Keeps probing the database, and records when it last responded.

@@ -41,7 +41,8 @@ pub struct Runtime {
     /// attempt.
     pub trouble: Option<String>,
     pub workers: Vec<Arc<InstanceWorker>>,
-    /// The servers of each instance for which this node has an instance worker.
+    /// The servers of each instance for which this node has an instance worker. A global instance has none, and is
+    /// therefore in none of the maps below that describe a database.
     pub servers: BTreeMap<String, Arc<Servers>>,
     /// By instance, and then by channel or `feed NAME`: a warning about a cascade that is neither logged nor
     /// reproduced.
@@ -132,7 +133,8 @@ impl Runtime {
                 here.map_or_else(|| instance::servers(deployment, instance), |one| Ok(one.servers.clone()))?;
             Ok((instance.name.clone(), known))
         };
-        let servers = used.iter().copied().map(servers).collect::<Result<BTreeMap<_, _>, NodeError>>()?;
+        let databases = used.iter().copied().filter(|instance| instance.global.is_none());
+        let servers = databases.map(servers).collect::<Result<BTreeMap<_, _>, NodeError>>()?;
         let directions = direction::plan_all(context, &neighbours, &opened, &servers, traces.as_ref());
         let served = ServedSources::of(opened.iter().map(|one| &one.captured));
         let worker = |instance: &crate::config::Instance| {

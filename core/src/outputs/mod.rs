@@ -7,9 +7,11 @@
 //! | [`feed`] | Typed changes and their encoding, for feed readers and sinks. |
 //! | [`archive`] | Binlog files as their servers wrote them. |
 //! | [`serve`] | Dumps of the archive for replicas and other binlog clients. |
+//! | [`global`] | Merges the binlogs of several shards into one. |
 //! | [`trace`] | Follows one transaction through all sites. |
 
 pub mod archive;
 pub mod feed;
+pub mod global;
 pub mod serve;
 pub mod trace;

@@ -48,6 +48,7 @@ impl Deployment {
     /// A channel starts or ends where it must not. The error says why, and what to do instead.
     pub fn check_transition(&self, new: &Deployment) -> Result<(), ConfigProblem> {
         self.check_bucket_rules(new)?;
+        self.check_global_transition(new)?;
         check_merging(&self.channels, &new.channels)?;
         check(&self.channels, &new.channels)
     }

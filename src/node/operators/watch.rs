@@ -27,10 +27,10 @@ pub fn attend<'a>(runtime: &'a Runtime, sites: &'a dyn RepairSites) -> BoxFuture
 }
 
 async fn attend_to(runtime: &Runtime, sites: &dyn RepairSites, worker: &InstanceWorker) {
-    let (deployment, marks) = (&*runtime.neighbours.deployment, &runtime.marks[&worker.instance]);
-    if marks.channels.is_empty() {
+    let deployment = &*runtime.neighbours.deployment;
+    let Some(marks) = runtime.marks.get(&worker.instance).filter(|marks| !marks.channels.is_empty()) else {
         return;
-    }
+    };
     let start = move || {
         let mut work = vec![marks.keep_reading().boxed()];
         for name in marks.channels.keys() {

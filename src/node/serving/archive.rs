@@ -11,7 +11,7 @@ use weft_storage::archive::DiskArchive;
 use weft_storage::data::DataDir;
 
 use crate::admin::AdminTls;
-use crate::config::{BinlogListener, ConfigError, Deployment, Instance, Node, ServerAccess};
+use crate::config::{BinlogListener, ConfigError, Deployment, GlobalOptions, Instance, Node, ServerAccess};
 
 /// The archives on disk, by instance. Each is opened once per process, and shared by its readers and its
 /// writer.
@@ -43,7 +43,9 @@ pub struct ArchivePlan {
     pub instance: String,
     pub node: String,
     pub keep_bytes: u64,
+    /// For a global instance, the servers of all its members.
     pub endpoints: Vec<Endpoint>,
+    pub global: Option<GlobalOptions>,
     pub listener: Option<BinlogListener>,
     pub directory: PathBuf,
     pub archive: Derived<Arc<DiskArchive>>,
@@ -63,6 +65,15 @@ pub fn listener(
     Ok((listener, tls.map_err(|problem| ConfigError { file: deployment.file.clone(), problem })?))
 }
 
+fn endpoints(deployment: &Deployment, instance: &Instance) -> Result<Vec<Endpoint>, ConfigError> {
+    let databases = match &instance.global {
+        Some(global) => global.members.iter().map(|member| &deployment.instances[member]).collect(),
+        None => vec![instance],
+    };
+    let servers = databases.into_iter().map(Instance::servers).collect::<Result<Vec<_>, _>>()?;
+    Ok(servers.iter().flatten().map(ServerAccess::endpoint).collect())
+}
+
 /// Returns the plans by instance. It fails in the same cases as [`listener`].
 pub fn plan_all(
     (node, data, archives): (&Node, &DataDir, &DiskArchives),
@@ -78,7 +89,8 @@ pub fn plan_all(
             instance: instance.name.clone(),
             node: node.id.clone(),
             keep_bytes: binlog.keep.0,
-            endpoints: instance.servers()?.iter().map(ServerAccess::endpoint).collect(),
+            endpoints: endpoints(deployment, instance)?,
+            global: instance.global.clone(),
             listener,
             directory: data.archive(&instance.name),
             archive: Derived(archive),

@@ -53,7 +53,7 @@ pub fn open_all(
     let deployment = &neighbours.deployment;
     let site = &context.node.site;
     let here = deployment.instances.values().filter(|instance| instance.site == *site);
-    here.filter(|instance| deployment.is_source(&instance.name))
+    here.filter(|instance| instance.global.is_none() && deployment.is_source(&instance.name))
         .map(|instance| LocalInstance::open(context, neighbours, instance, traces))
         .collect()
 }

@@ -154,8 +154,12 @@ impl NodeState {
             lag_ms: status.heartbeat.map(|_| status.lag_us(WallClock.now()) / 1_000),
             reason: reason.as_ref().map(Reason::to_string),
             code: reason.map(|reason| reason.code),
-            unlogged: runtime.unlogged[&worker.instance].get(),
-            auto_increment: runtime.auto_increment[&worker.instance].get(),
+            unlogged: runtime.unlogged.get(&worker.instance).map(SharedCell::get).unwrap_or_default(),
+            auto_increment: runtime
+                .auto_increment
+                .get(&worker.instance)
+                .map(SharedCell::get)
+                .unwrap_or_default(),
             switchover: runtime.switchovers.get(&worker.instance).and_then(|slot| slot.describe()),
             last_heard_ms: None,
         })

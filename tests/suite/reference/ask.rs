@@ -146,6 +146,13 @@ pub fn with(path: &str, value: Value) -> Result<Deployment, ConfigProblem> {
         let channel = file["channels"]["orders"].as_table_mut().expect("a table");
         channel.extend(rule.expect("TOML"));
     }
+    let path = path.replace("instances.main.global", "instances.all.global");
+    if path.contains(".all.global") {
+        let all =
+            "all = { binlog = {}, global = { members = ['sh.main'], tables = ['a.*'], server_id = 7 } }";
+        let instances = file["sites"]["sh"]["instances"].as_table_mut().expect("a table");
+        instances.extend(all.parse::<Table>().expect("TOML"));
+    }
     if path.starts_with("homes.") {
         let map = "homes.NAME = { channel = 'orders', tables = { 'shop.t' = 'id' }, by = 'modulo', buckets = 2, \
                    initial = { sh = '0-1' } }";

@@ -166,6 +166,41 @@ pub const KEYS: &[(&str, &str, &str)] = &[
         "",
         "A PEM file with the server certificate. It is reloaded when it changes",
     ),
+    (
+        "sites.NAME.instances.NAME.global.members",
+        "",
+        "The shards, as full names of instances of the same site",
+    ),
+    (
+        "sites.NAME.instances.NAME.global.tables",
+        "",
+        "The tables to merge, as patterns of their names at the members",
+    ),
+    (
+        "sites.NAME.instances.NAME.global.server_id",
+        "",
+        "The server id of the log, which is also its GTID domain on MariaDB. It cannot be changed",
+    ),
+    (
+        "sites.NAME.instances.NAME.global.barrier_interval",
+        "\"100ms\"",
+        "How often a barrier is written to the members while nothing waits for one",
+    ),
+    (
+        "sites.NAME.instances.NAME.global.route[].tables",
+        "",
+        "The tables to which the route applies, as patterns of their names at the members",
+    ),
+    (
+        "sites.NAME.instances.NAME.global.route[].to",
+        "",
+        "The name in the log, such as `shop.orders`. `shop.*` changes only the schema",
+    ),
+    (
+        "sites.NAME.instances.NAME.global.route[].only_from",
+        "",
+        "The only member whose tables are logged, if every member has a copy of them",
+    ),
     ("sites.NAME.instances.NAME.binlog.tls.key", "", "A PEM file with the server's private key"),
     (
         "sites.NAME.nodes.NAME.peer",

@@ -159,6 +159,7 @@ fn a_default_that_is_written_out_changes_nothing() {
             _ if path.starts_with("sinks.") || path.starts_with("feeds.") => ("feeds.NAME.to", "\"NAME\""),
             _ if path.contains(".fuse.") => ("channels.NAME.fuse", "{}"),
             _ if path.contains(".verify.") => ("channels.NAME.verify", "{}"),
+            _ if path.contains(".global.") => ("sites.NAME.instances.NAME.global.server_id", "7"),
             _ if path.contains(".binlog.") => ("sites.NAME.instances.NAME.binlog", "{}"),
             _ => ("cluster", "\"shop\""),
         };

@@ -56,6 +56,15 @@ pub const SECTIONS: &[(&str, &str)] = &[
          node's own machine.",
     ),
     (
+        "sites.NAME.instances.NAME.global",
+        "Makes the instance the merged binlog of several shards. It replaces `url`, and requires a `binlog` section. \
+         See [Global binlog](reference/global-binlog.md).",
+    ),
+    (
+        "sites.NAME.instances.NAME.global.route[]",
+        "Renames tables in the log, or logs them from one member only. The first route that selects a table applies.",
+    ),
+    (
         "sites.NAME.instances.NAME.tls",
         "TLS for Weft's connections to the database. See [Database \
          requirements](reference/databases.md#tls-to-the-database).",
