@@ -1,0 +1,1 @@
+//! Tests of the global binlog, with real shards, nodes and replicas.
