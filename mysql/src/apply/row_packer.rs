@@ -18,7 +18,7 @@ use weft_core::common::catalog::{ADDRESSES, Column, TableVersion};
 use weft_core::common::flavour::Flavour;
 use weft_core::common::key_hash::KeyHash;
 use weft_core::common::stop::StopCode;
-use weft_core::common::tables::quote;
+use weft_core::common::tables::{TableName, quote};
 
 use crate::apply::errors::StepFailure;
 use crate::apply::shape::Shape;
@@ -46,6 +46,18 @@ impl PackedTable {
         shape: Arc<Shape>,
         head: MapHead,
     ) -> Result<PackedTable, StepFailure> {
+        let name = shape.table.name.clone();
+        PackedTable::named(conn, options, shape, head, name).await
+    }
+
+    /// Like [`Self::new`], but the events have this name of the table.
+    pub async fn named(
+        conn: &mut Conn,
+        options: &TargetOptions,
+        shape: Arc<Shape>,
+        head: MapHead,
+        name: TableName,
+    ) -> Result<PackedTable, StepFailure> {
         let unfit = |cause: &dyn Display| unfit(options, &shape.table, cause);
         let key: Vec<&str> =
             shape.table.primary_key.iter().map(|at| &*shape.table.columns[usize::from(*at)].name).collect();
@@ -67,6 +79,7 @@ impl PackedTable {
                     conn.exec_first::<u8, _, _>(hidden, (&*table.name.schema, &*table.name.table)).await;
                 found.map_err(|error| options.failure(&error, "describing a table"))?.is_some()
             };
+        table.name = name;
         let map = pack::table_map(&table, &labels, MapHead { has_hidden_key, ..head })
             .map_err(|error| unfit(&error))?;
         let read = TableMap::parse_of(&map, head.flavour).map_err(|error| unfit(&error))?;

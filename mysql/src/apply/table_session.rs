@@ -106,11 +106,23 @@ impl TableSession {
 
     /// Locks the table's definition until the transaction ends, and returns its layout.
     async fn packed(&mut self, name: &TableName) -> Result<Arc<PackedTable>, StepFailure> {
+        self.packed_as(name, None).await
+    }
+
+    /// Like [`Self::packed`]. If there is an `alias`, the table's events have that name.
+    async fn packed_as(
+        &mut self,
+        name: &TableName,
+        alias: Option<&TableName>,
+    ) -> Result<Arc<PackedTable>, StepFailure> {
         let TableSession { conn, options, .. } = self;
         let shape = self.shapes.verify(conn, &mut DeferredStatements::default(), options, name).await?;
-        let table = match self.table.take().filter(|table| table.shape.table == shape.table) {
+        let called = alias.unwrap_or(&shape.table.name).clone();
+        let is_current =
+            |table: &Arc<PackedTable>| table.shape.table == shape.table && table.table.name == called;
+        let table = match self.table.take().filter(is_current) {
             Some(table) => table,
-            None => Arc::new(PackedTable::new(conn, options, shape, self.head).await?),
+            None => Arc::new(PackedTable::named(conn, options, shape, self.head, called).await?),
         };
         Ok(self.table.insert(table).clone())
     }

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `request` | Parses a client's packets. |
 //! | `statement` | Parses the statements that Weft answers without the database. |
+//! | `merged` | Classifies the other statements, for a global instance. |
 //! | `options` | The options of a client's binlog dump. |
 //! | `primary` | The GTIDs that the primary has applied but not logged. |
 //! | `find` | Finds where a dump starts. |
@@ -23,6 +24,7 @@ pub mod dump;
 mod dump_tests;
 pub mod find;
 mod mariadb;
+pub mod merged;
 pub mod options;
 pub mod primary;
 pub mod recovery;

@@ -31,9 +31,19 @@ impl TableSession {
         query: &ChunkQuery,
         keys: Option<&mut Vec<KeyCursor>>,
     ) -> Result<(ChunkRows, (u32, LogPosition)), CopyError> {
+        Ok((self.chunk_named(query, None, keys).await?, self.position().await?))
+    }
+
+    /// Reads a chunk without a position. If there is an `alias`, the rows are those of a table with that name.
+    pub(crate) async fn chunk_named(
+        &mut self,
+        query: &ChunkQuery,
+        alias: Option<&TableName>,
+        keys: Option<&mut Vec<KeyCursor>>,
+    ) -> Result<ChunkRows, CopyError> {
         self.see_all_that_is_logged().await?;
         self.begin().await?;
-        let (rows, is_cut) = match self.walk(query, keys).await {
+        let (rows, is_cut) = match self.walk(query, alias, keys).await {
             Ok(read) => read.ok_or(CopyError::Keyless)?,
             Err(failure) => return Err(self.cannot_read(&query.table, failure).await),
         };
@@ -41,7 +51,7 @@ impl TableSession {
             self.abandon_result().await?;
         }
         self.run("ROLLBACK").await?;
-        Ok((rows, self.position().await?))
+        Ok(rows)
     }
 
     /// What a failure to read the table means for its copy.
@@ -58,7 +68,7 @@ impl TableSession {
 
     /// Makes all logged transactions visible to the next read, by committing a write. A transaction is in the
     /// binlog a moment before reads see it, but transactions become visible in binlog order.
-    pub(super) async fn see_all_that_is_logged(&mut self) -> Result<(), TargetError> {
+    pub(crate) async fn see_all_that_is_logged(&mut self) -> Result<(), TargetError> {
         self.run(&format!(
             "INSERT INTO weft.heartbeat (instance, written, node) SELECT '/copy', 0, '' FROM DUAL WHERE {TAKES_WRITES} \
              ON DUPLICATE KEY UPDATE written = written + 1"
@@ -75,9 +85,10 @@ impl TableSession {
     async fn walk(
         &mut self,
         ChunkQuery { table: name, after, size }: &ChunkQuery,
+        alias: Option<&TableName>,
         mut keys: Option<&mut Vec<KeyCursor>>,
     ) -> Result<Option<(ChunkRows, bool)>, StepFailure> {
-        let table = self.packed(name).await?;
+        let table = self.packed_as(name, alias).await?;
         let (key, order) = (&table.table.primary_key, KeyCursor::order_of(&table.table));
         if key.is_empty() {
             return Ok(None);
