@@ -33,6 +33,19 @@ impl HealthThresholds {
         pause_max: Duration::from_millis(2000),
         steady_for: Duration::from_millis(6000),
     };
+
+    /// Another site behind a message broker. Each node is asked every two seconds, and a reply takes up to `delay_max`.
+    pub fn site_behind_broker(delay_max: Duration) -> HealthThresholds {
+        let pause_max = Duration::from_secs(3) + delay_max;
+        HealthThresholds {
+            // When an outage begins, the serving node's last reply may be a whole pause older than another node's. It
+            // may also reconnect to the broker two seconds later.
+            lost_after: 2 * pause_max + Duration::from_secs(2),
+            pause_max,
+            // After a long outage, the serving node must also open new connections to the other site.
+            steady_for: Duration::from_secs(10) + 5 * delay_max,
+        }
+    }
 }
 
 /// Tracks the replies of one dependency.

@@ -4,6 +4,7 @@
 //! instance's history, status requests, or calls within a site. This module has the messages and the state
 //! machines, and performs no I/O.
 
+pub mod broker;
 pub mod codec;
 pub mod compression;
 pub mod credit;
