@@ -2,6 +2,7 @@
 //! TCP connections. The simulator implements them with models.
 
 pub mod archive;
+pub mod broker;
 pub mod holding;
 mod peers;
 pub mod sink;

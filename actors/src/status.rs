@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use weft_core::common::stop::StopCode;
 
 pub mod archive;
+pub mod broker;
 pub mod feed;
 pub mod unverified;
 

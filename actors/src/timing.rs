@@ -9,6 +9,9 @@ pub const PROGRESS_EVERY: Duration = Duration::from_millis(500);
 /// A peer that has been silent for this long is considered dead.
 pub const DEAD_AFTER: Duration = Duration::from_secs(10);
 
+/// The timeout for authentication.
+pub const PROOF_MAX: Duration = Duration::from_secs(5);
+
 /// A pause that doubles with each failure, up to a maximum.
 #[derive(Debug, Clone, Copy)]
 pub struct Backoff {

@@ -18,12 +18,12 @@ use weft_core::transport::link::message::{CALL_BYTES_MAX, FromClient, FromServer
 
 use super::stream::{LinkError, MessageReader, MessageWriter, hear};
 use crate::ports::{CallError, CallHandler, Calls, PeerError, PeerStream, Peers};
-use crate::timing::DEAD_AFTER;
 
 /// The timeout of a call, including the time to connect.
 const CALL_MAX: Duration = Duration::from_secs(5);
 const PATIENT_CALL_MAX: Duration = Duration::from_secs(60);
-/// An idle connection is not reused after this time. The other side closes it after [`DEAD_AFTER`].
+/// An idle connection is not reused after this time. The other side closes it after
+/// [`DEAD_AFTER`](crate::timing::DEAD_AFTER).
 const IDLE_MAX: Duration = Duration::from_secs(5);
 /// The most idle connections that are kept to one node.
 const POOLED_MAX: usize = 4;
@@ -57,7 +57,7 @@ where
                 return Err(LinkError::CannotServe(StopCode::InternalError.because(cause)));
             }
             // Each MiB gets another second, because the link between two sites may be slow.
-            let patience = DEAD_AFTER + Duration::from_secs(answer.len() as u64 >> 20);
+            let patience = writer.dead_after + Duration::from_secs(answer.len() as u64 >> 20);
             timeout(patience, writer.send(&FromServer::Answer(answer)))
                 .await
                 .map_err(|_| LinkError::Silent(patience))??;
@@ -144,6 +144,9 @@ impl PeerCalls {
                 "the request has {bytes} bytes, which exceeds the limit of {CALL_BYTES_MAX}"
             )));
         }
+        // Status requests keep the connection through a broker open, so the call needs one round trip. The second
+        // allows for a message that must be sent again.
+        let patience = patience + 2 * self.peers.delay_max(&to.peer);
         let silent = || format!("node {} did not respond within {} s", to.name, patience.as_secs());
         timeout(patience, self.exchange(to, question))
             .await

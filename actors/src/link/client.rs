@@ -1,10 +1,11 @@
 //! The client side of a connection to another node. It sends the hello, and then exchanges messages over any
 //! byte stream.
 
+use std::time::Duration;
+
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite, ReadHalf, WriteHalf};
-use tokio::time::timeout;
 use weft_core::transport::link::codec::preamble;
 use weft_core::transport::link::message::{FromClient, FromServer, Hello, MESSAGE_BYTES_MAX, Purpose};
 
@@ -26,10 +27,23 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Connection<S> {
     /// # Errors
     /// The stream failed, or the hello could not be written within [`DEAD_AFTER`].
     pub async fn open(stream: S, hello: &Hello) -> Result<Connection<S>, PeerError> {
+        Connection::open_delayed(stream, hello, Duration::ZERO).await
+    }
+
+    /// Like [`Connection::open`], on a path whose round trips may take `delay_max`.
+    ///
+    /// # Errors
+    /// See [`Connection::open`].
+    pub async fn open_delayed(
+        stream: S,
+        hello: &Hello,
+        delay_max: Duration,
+    ) -> Result<Connection<S>, PeerError> {
         let (read, write) = tokio::io::split(stream);
         let mut writer = MessageWriter::new(write);
+        writer.dead_after = DEAD_AFTER + delay_max;
         writer.put(&preamble(hello.protocol));
-        within(writer.send(hello)).await?;
+        writer.answer(hello).await.map_err(unreachable)?;
         let packed = matches!(&hello.purpose, Purpose::Pull(pull) if pull.packed);
         Ok(Connection { reader: MessageReader::new(read, MESSAGE_BYTES_MAX), writer, packed })
     }
@@ -49,18 +63,11 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> PeerStream for Connection<S> {
     }
 
     fn send(&mut self, message: FromClient) -> BoxFuture<'_, Result<(), PeerError>> {
-        async move { within(self.writer.send(&message)).await }.boxed()
+        async move { self.writer.answer(&message).await.map_err(unreachable) }.boxed()
     }
 
     fn bytes_received(&self) -> u64 {
         self.reader.bytes_read()
-    }
-}
-
-async fn within(sending: impl Future<Output = Result<(), LinkError>>) -> Result<(), PeerError> {
-    match timeout(DEAD_AFTER, sending).await {
-        Ok(sent) => sent.map_err(unreachable),
-        Err(_) => Err(unreachable(LinkError::Silent(DEAD_AFTER))),
     }
 }
 

@@ -2,6 +2,7 @@
 //! them, and the same node may serve both.
 
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -54,5 +55,9 @@ impl Peers for LoopbackPeers {
             Ok(Box::new(Connection::open(near, &hello).await?) as Box<dyn PeerStream>)
         }
         .boxed()
+    }
+
+    fn delay_max(&self, address: &str) -> Duration {
+        self.outward.delay_max(address)
     }
 }

@@ -5,7 +5,8 @@
 //! A connection has one purpose. The client first sends a preamble and a hello, and then sends credit at
 //! least every [`KEEPALIVE`]. The server replies with a welcome, sends frames as far as the credit allows,
 //! and reports progress at least every [`PROGRESS_EVERY`]. Either side closes after [`DEAD_AFTER`] of
-//! silence. A pull gives up earlier, because another node may be able to serve it.
+//! silence. A pull gives up earlier, because another node may be able to serve it. Through a message
+//! [`broker`], these timeouts are longer by the broker's longest round trip.
 //!
 //! [`KEEPALIVE`]: crate::timing::KEEPALIVE
 //! [`PROGRESS_EVERY`]: crate::timing::PROGRESS_EVERY
@@ -31,6 +32,7 @@ use crate::shared_cell::SharedCell;
 use crate::trace::source::SourceTrace;
 
 pub mod addresses;
+pub mod broker;
 pub mod calls;
 pub mod client;
 mod credit;

@@ -49,9 +49,21 @@ impl LinkServer {
     where
         S: AsyncRead + AsyncWrite + Send + Unpin,
     {
+        self.serve_delayed(stream, Duration::ZERO).await
+    }
+
+    /// Like [`LinkServer::serve`], on a path whose round trips may take `delay_max`.
+    ///
+    /// # Errors
+    /// See [`LinkServer::serve`].
+    pub async fn serve_delayed<S>(&self, stream: S, delay_max: Duration) -> Result<(), LinkError>
+    where
+        S: AsyncRead + AsyncWrite + Send + Unpin,
+    {
         let (read, write) = tokio::io::split(stream);
         let mut reader = MessageReader::new(read, HELLO_BYTES_MAX);
         let mut writer = MessageWriter::new(write);
+        (reader.dead_after, writer.dead_after) = (DEAD_AFTER + delay_max, DEAD_AFTER + delay_max);
         // A panic is reported to the client, which would otherwise take it for a network problem.
         let outcome = catch_panic(self.converse(&mut reader, &mut writer)).await.unwrap_or_else(|panicked| {
             let node = &self.own.node;
@@ -77,8 +89,9 @@ impl LinkServer {
         R: AsyncRead + Send + Unpin,
         W: AsyncWrite + Send + Unpin,
     {
+        let patience = reader.dead_after;
         let hello =
-            timeout(DEAD_AFTER, self.greet(reader)).await.unwrap_or(Err(LinkError::Silent(DEAD_AFTER)))?;
+            timeout(patience, self.greet(reader)).await.unwrap_or(Err(LinkError::Silent(patience)))?;
         reader.set_max(CLIENT_MESSAGE_BYTES_MAX);
         writer.send(&FromServer::Welcome { protocol: hello.protocol, node: self.own.node.clone() }).await?;
         let asks_for_source = matches!(hello.purpose, Purpose::Pull(_) | Purpose::Follow(_));

@@ -54,13 +54,22 @@ pub struct MessageReader<R> {
     /// It is set once the input is compressed.
     unpacker: Option<Box<LinkDecompressor>>,
     bytes_read: u64,
+    /// The other side counts as dead after this much silence.
+    pub(super) dead_after: Duration,
 }
 
 impl<R: AsyncRead + Unpin> MessageReader<R> {
     /// A reader that refuses messages longer than `max_bytes`.
     pub fn new(read: R, max_bytes: u32) -> MessageReader<R> {
         let decoder = Decoder::new(max_bytes);
-        MessageReader { read, buffer: BytesMut::new(), decoder, unpacker: None, bytes_read: 0 }
+        MessageReader {
+            read,
+            buffer: BytesMut::new(),
+            decoder,
+            unpacker: None,
+            bytes_read: 0,
+            dead_after: DEAD_AFTER,
+        }
     }
 
     /// Decompresses everything after the last message. See [`MessageWriter::set_line`].
@@ -139,6 +148,8 @@ pub struct MessageWriter<W> {
     /// The frames that will form the next message after those in `out`.
     frames: Vec<u8>,
     line: Option<WireEncoder>,
+    /// The timeout of [`MessageWriter::answer`].
+    pub(super) dead_after: Duration,
 }
 
 /// Compresses the output if required, and counts its bytes.
@@ -152,7 +163,14 @@ struct WireEncoder {
 
 impl<W: AsyncWrite + Unpin> MessageWriter<W> {
     pub fn new(write: W) -> MessageWriter<W> {
-        MessageWriter { write, out: Vec::new(), encoder: Encoder::default(), frames: Vec::new(), line: None }
+        MessageWriter {
+            write,
+            out: Vec::new(),
+            encoder: Encoder::default(),
+            frames: Vec::new(),
+            line: None,
+            dead_after: DEAD_AFTER,
+        }
     }
 
     /// Counts all later output, and compresses it if `packed` is true. The counters get the bytes before and
@@ -234,12 +252,13 @@ impl<W: AsyncWrite + Unpin> MessageWriter<W> {
         self.flush().await
     }
 
-    /// Sends a reply for which the other side is waiting, with a timeout.
+    /// Sends a message for which the other side is waiting, with a timeout.
     ///
     /// # Errors
-    /// The reply cannot be written within [`DEAD_AFTER`], or as [`MessageWriter::queue`].
+    /// The message cannot be written in time, or as [`MessageWriter::queue`].
     pub async fn answer<T: LinkMessage>(&mut self, message: &T) -> Result<(), LinkError> {
-        timeout(DEAD_AFTER, self.send(message)).await.unwrap_or(Err(LinkError::Silent(DEAD_AFTER)))
+        let patience = self.dead_after;
+        timeout(patience, self.send(message)).await.unwrap_or(Err(LinkError::Silent(patience)))
     }
 
     /// Flushes, and shuts down the writing half of the stream.
@@ -271,9 +290,10 @@ impl WireEncoder {
     }
 }
 
-/// The client's next message; an error once it has been silent for [`DEAD_AFTER`].
+/// The client's next message; an error once it has been silent for too long.
 pub(super) async fn hear<R: AsyncRead + Unpin>(
     reader: &mut MessageReader<R>,
 ) -> Result<FromClient, LinkError> {
-    timeout(DEAD_AFTER, reader.next()).await.unwrap_or(Err(LinkError::Silent(DEAD_AFTER)))
+    let patience = reader.dead_after;
+    timeout(patience, reader.next()).await.unwrap_or(Err(LinkError::Silent(patience)))
 }

@@ -1,5 +1,7 @@
 //! The ports through which a node reaches other nodes: streaming connections, and request-reply calls.
 
+use std::time::Duration;
+
 use futures::future::BoxFuture;
 use weft_core::cluster::site::Member;
 use weft_core::transport::link::message::{FromClient, FromServer, Hello};
@@ -9,6 +11,11 @@ pub trait Peers: Send + Sync {
     /// Connects and sends the hello. The server's reply is the first message received.
     fn connect(&self, address: String, hello: Hello)
     -> BoxFuture<'_, Result<Box<dyn PeerStream>, PeerError>>;
+
+    /// What timeouts must add for each round trip to this address. It is zero unless the node is behind a message broker.
+    fn delay_max(&self, _address: &str) -> Duration {
+        Duration::ZERO
+    }
 }
 
 /// One connection of the peer link, from the connecting side.

@@ -1,5 +1,6 @@
 //! In-memory implementations of the ports, for the tests of this crate and others, and for the simulator.
 
+pub mod broker;
 pub mod buffer;
 pub mod captured;
 pub mod clock;

@@ -203,7 +203,7 @@ impl PullSession {
             return Ok(());
         }
         let elsewhere = puller.config.addresses.best().is_some_and(|best| best != self.address);
-        if !elsewhere && silent_for < SOURCE_SILENT_MAX {
+        if !elsewhere && silent_for < SOURCE_SILENT_MAX + puller.peers.delay_max(&self.address) {
             return Ok(());
         }
         let reason = StopCode::NodeUnreachable
