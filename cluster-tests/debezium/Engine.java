@@ -5,6 +5,7 @@
 // `scripts/install-debezium` fills DIR. Reads the binlog of 127.0.0.1:P as root from that place, where the tables must
 // be as they are now, and writes {"key":…,"value":…} for each of N row changes, unless --quiet. The last line is
 // {"rows":N,"took_ms":…,"cpu_ms":…}, from the first change to the last. key=value are properties of the connector.
+// With --until TEXT it ends at the first row that contains TEXT. Without --from, snapshot.mode=initial must be given.
 // The connector refuses MariaDB, and Debezium's connector for that is not among the jars.
 // Status 1: Debezium failed, or no change came for --patience seconds (60). Status 2: bad arguments.
 
@@ -57,6 +58,7 @@ public class Engine {
 
     static Path offsets;
     static boolean quiet;
+    static String until;
     static long rowsWanted, firstNs, firstCpuNs;
     static volatile long rows;
 
@@ -71,7 +73,7 @@ public class Engine {
         for (var rest = List.of(arguments).iterator(); rest.hasNext(); ) {
             var word = rest.next();
             if (word.equals("--quiet")) quiet = true;
-            else if (word.matches("--(port|schema|from|rows|patience)") && rest.hasNext()) options.put(word, rest.next());
+            else if (word.matches("--(port|schema|from|rows|until|patience)") && rest.hasNext()) options.put(word, rest.next());
             else if (word.matches("[^-=][^=]*=.*")) given.put(word.split("=", 2)[0], word.split("=", 2)[1]);
             else exit(2, "cannot read the argument " + word, null);
         }
@@ -79,11 +81,16 @@ public class Engine {
         long patienceS = Long.parseLong(option(options, "--patience", "[1-9]\\d*"));
         properties.put("database.port", option(options, "--port", "\\d+"));
         properties.put("database.include.list", option(options, "--schema", ".+"));
-        var place = option(options, "--from", "[\\w.-]+:\\d+").split(":");
-        var gtids = gtidsBefore(options.get("--port"), place[0], Long.parseLong(place[1]));
-        storeOffset(place[0], place[1], gtids);
-        // The connector fails at an empty set.
-        if (gtids.isEmpty()) properties.put("gtid.ignore.on.recovery", "true");
+        until = options.get("--until");
+        if (options.containsKey("--from")) {
+            var place = option(options, "--from", "[\\w.-]+:\\d+").split(":");
+            var gtids = gtidsBefore(options.get("--port"), place[0], Long.parseLong(place[1]));
+            storeOffset(place[0], place[1], gtids);
+            // The connector fails at an empty set.
+            if (gtids.isEmpty()) properties.put("gtid.ignore.on.recovery", "true");
+        } else {
+            offsets = Files.createTempFile("debezium", ".offsets");
+        }
         properties.put("offset.storage.file.filename", offsets.toString());
         properties.put("name", NAME);
         properties.put("topic.prefix", NAME);
@@ -149,7 +156,8 @@ public class Engine {
             firstCpuNs = SYSTEM.getProcessCpuTime();
         }
         if (!quiet) write(KEY, Objects.requireNonNullElse(change.key(), NULL), VALUE, change.value(), END);
-        if (++rows < rowsWanted) return;
+        boolean isLast = until != null && new String(change.value(), UTF_8).contains(until);
+        if (++rows < rowsWanted && !isLast) return;
         long tookMs = (System.nanoTime() - firstNs) / 1_000_000;
         long cpuMs = (SYSTEM.getProcessCpuTime() - firstCpuNs) / 1_000_000;
         write(("{\"rows\":" + rows + ",\"took_ms\":" + tookMs + ",\"cpu_ms\":" + cpuMs + "}\n").getBytes(UTF_8));

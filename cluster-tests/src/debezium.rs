@@ -27,6 +27,14 @@ pub fn read(
     printed(java.args(["--from", &format!("{file}:{position}")]).args(more))
 }
 
+/// Returns Debezium's output for its snapshot of a schema, and then for the changes up to the first that contains `until`.
+/// It locks as it does by default.
+pub fn snapshot(port: u16, schema: &str, until: &str, more: &[String]) -> Vec<Value> {
+    let mut java = java("Engine.java");
+    java.args(["--port", &port.to_string(), "--schema", schema, "--rows", "1000000000", "--until", until]);
+    printed(java.args(["snapshot.mode=initial", "snapshot.locking.mode=minimal"]).args(more))
+}
+
 /// What Kafka Connect's JSON converter makes of each message, with all values as text. Panics if it refuses one.
 pub fn convert(messages: &[String]) -> Vec<Value> {
     let input = tempfile::NamedTempFile::new().expect("a temporary file");

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use cluster_tests::manual::code_block;
+use cluster_tests::manual::{code_block, shell_function};
 use cluster_tests::nodes::{Deployment, program};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server};
@@ -43,15 +43,6 @@ pub fn run_sql(server: &Server, sql: &[u8]) {
         server.aim(server.flavour().client_program()).stdin(Stdio::piped()).spawn().expect("it is installed");
     client.stdin.take().expect("piped").write_all(sql).expect("it reads");
     assert!(client.wait().expect("it ends").success());
-}
-
-/// A shell function of this name that runs the command.
-fn function(name: &str, command: &Command) -> String {
-    let variables =
-        command.get_envs().filter_map(|(name, value)| Some(format!("{}={:?}", name.display(), value?)));
-    let words =
-        std::iter::once(command.get_program()).chain(command.get_args()).map(|word| format!("{word:?}"));
-    format!("{name}() {{ env {} \"$@\"; }}\n", variables.chain(words).collect::<Vec<_>>().join(" "))
 }
 
 async fn a_dropped_table_is_recovered_from_a_backup_and_the_archive_over_a_switch(flavour: Flavour) {
@@ -176,7 +167,7 @@ fn type_block(nodes: &Deployment, words: &str, tools: &[(&str, Command)], exchan
     let mut weft = Command::new(program());
     weft.env("WEFT_ADMIN", nodes.admin_url(0));
     let typed = exchanged.iter().fold(block(words), |typed, (old, new)| typed.replace(old, new));
-    let functions: String = tools.iter().map(|(name, command)| function(name, command)).collect();
-    let script = function("weft", &weft) + &functions + &typed;
+    let functions: String = tools.iter().map(|(name, command)| shell_function(name, command)).collect();
+    let script = shell_function("weft", &weft) + &functions + &typed;
     output(Command::new("bash").args(["-eo", "pipefail", "-c", &script]).current_dir(nodes.directory.path()));
 }
