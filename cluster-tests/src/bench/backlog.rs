@@ -140,7 +140,7 @@ fn linked_tables() -> String {
     )
 }
 
-async fn sysbench(server: &Server, arguments: &[&str]) {
+pub(super) async fn sysbench(server: &Server, arguments: &[&str]) {
     let mut command = Command::new("sysbench");
     command.args(["oltp_write_only", "--db-driver=mysql", "--mysql-host=127.0.0.1", "--mysql-user=root"]);
     command.args(["--mysql-db=bench", "--tables=8"]).arg(format!("--mysql-port={}", server.port()));

@@ -6,7 +6,7 @@
 //! [`comparison`] compares the two.
 //!
 //! [`binlog`], [`capture`], [`copy`], [`feed`], [`two_ways`], [`foreign_keys`], [`latency_comparison`], [`scale`],
-//! [`traffic`] and [`distance`] measure Weft's other performance targets. [`report`] and [`plot`] print the
+//! [`traffic`], [`global`] and [`distance`] measure Weft's other performance targets. [`report`] and [`plot`] print the
 //! results.
 
 pub mod backlog;
@@ -18,6 +18,7 @@ pub mod distance;
 pub mod feed;
 pub mod figures;
 pub mod foreign_keys;
+pub mod global;
 pub mod latency;
 pub mod latency_comparison;
 pub mod native;

@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use clap::{Parser, ValueEnum};
 use cluster_tests::bench::backlog::Backlog;
 use cluster_tests::bench::comparison::NativeComparison;
+use cluster_tests::bench::global::GlobalBench;
 use cluster_tests::bench::prepared::Prepared;
 use cluster_tests::bench::report::Report;
 use cluster_tests::bench::{
@@ -43,6 +44,8 @@ enum BenchPart {
     Readers,
     /// A replica that reads from the binlog server, against one that reads from the database.
     Binlog,
+    /// Three shards into one binlog and into a warehouse, against a multi-source replica; the delays of a client.
+    Global,
     /// Last-write-wins, and both directions at once.
     TwoWays,
     /// Rows that do not conflict at the site that merges, against last-write-wins.
@@ -173,6 +176,11 @@ async fn measure(args: &BenchArgs, part: BenchPart, flavour: Flavour, report: &m
         BenchPart::Readers => readers::measure(flavour, percent, rounds).await,
         BenchPart::Binlog => {
             binlog::measure(flavour, &args.among(&[Backlog::B, Backlog::C]), percent, rounds).await
+        }
+        BenchPart::Global => {
+            GlobalBench { flavour, percent, rounds, workers: args.workers, shards: args.shards }
+                .measure()
+                .await
         }
         BenchPart::TwoWays => two_ways::measure(flavour, percent, rounds).await,
         BenchPart::Merge => {
