@@ -78,6 +78,7 @@ impl CaptureDriver {
             wanted: args.wanted.clone(),
             fed: args.feeds.tables(),
             merges: args.merges.clone(),
+            is_member: args.feeds.has_global(),
             names: name_case(&args).await?,
             spill_bytes: args.spill_bytes,
             reading,

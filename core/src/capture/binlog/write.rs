@@ -34,7 +34,8 @@ const TABLES_MAX: usize = 32;
 const ROWS_EVENT_BYTES_MAX: usize = 8 << 20;
 /// Text around the base64.
 const STATEMENT_EXTRA_BYTES: usize = "BINLOG ''".len();
-const FLAGS_AT: usize = HEADER_BYTES + 6;
+/// Where the flags of a table map or rows event are, after its table id.
+pub(crate) const FLAGS_AT: usize = HEADER_BYTES + 6;
 /// The number of statement buffers that are kept: one statement runs while the next is written.
 const SPARE_MAX: usize = 2;
 
@@ -324,18 +325,18 @@ impl ReplayBuilder {
 }
 
 /// The part of a rows event before its images.
-struct RowsHead {
-    kind: RowsKind,
-    v2: bool,
-    table_id: u64,
-    columns: usize,
-    timestamp: u32,
-    server_id: u32,
+pub(crate) struct RowsHead {
+    pub kind: RowsKind,
+    pub v2: bool,
+    pub table_id: u64,
+    pub columns: usize,
+    pub timestamp: u32,
+    pub server_id: u32,
 }
 
 impl RowsHead {
     /// Header, post-header, column count and bitmaps.
-    fn push(&self, events: &mut Vec<u8>, [before, after]: ImageColumns<'_>) {
+    pub(crate) fn push(&self, events: &mut Vec<u8>, [before, after]: ImageColumns<'_>) {
         let kind = match (self.kind, self.v2) {
             (RowsKind::Write, false) => EventType::WriteRowsV1,
             (RowsKind::Update, false) => EventType::UpdateRowsV1,

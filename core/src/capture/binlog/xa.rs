@@ -33,6 +33,11 @@ impl Xid {
         fits.then(|| Xid { format, global: global.to_vec(), branch: branch.to_vec() })
     }
 
+    /// The format, the global transaction id and the branch qualifier.
+    pub fn parts(&self) -> (u32, &[u8], &[u8]) {
+        (self.format, &self.global, &self.branch)
+    }
+
     /// Reads what [`Display`](fmt::Display) writes.
     fn read(text: &str) -> Option<Xid> {
         let mut parts = text.split(',');

@@ -104,6 +104,11 @@ impl Committing {
         memory: &impl CaptureMemory,
         effects: &mut EffectQueue,
     ) -> Result<(), EngineError> {
+        if let (Some(note), Some(events)) = (&mut self.head.member, &self.events)
+            && matches!(self.stage, CommitStage::Whole | CommitStage::FirstPass(_))
+        {
+            note.scan(events, schema.format()?);
+        }
         let (head, index) = (&self.head, self.index);
         let Some(events) = &self.events else {
             let spilled = self.spilled.as_ref().expect("what is not in memory was spilled");

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use super::commit::Committing;
 use super::effect::{CaptureEffect, CaptureMemory, EffectQueue, Spilled};
 use super::error::EngineError;
+use super::member::{MemberEvent, MemberNote, XaBranch};
 use super::prepared::{PreparedTransaction, PreparedTransactions};
 use super::schema::{CatalogedFormat, StreamSchema};
 use super::server_gtids::ListedGtids;
@@ -20,6 +21,7 @@ use crate::capture::binlog::programs::{ProgramEntry, StoredProgram, creates_tabl
 use crate::capture::binlog::query::leading;
 use crate::capture::binlog::resume::{log_name, split_log_name};
 use crate::capture::binlog::table_map::TableShape;
+use crate::capture::binlog::xa::Xid;
 use crate::capture::ddl::objects::signature;
 use crate::capture::stamp::note_statement;
 use crate::common::catalog::CatalogId;
@@ -43,6 +45,8 @@ pub struct CaptureConfig {
     pub fed: Vec<TableFilter>,
     /// The tables for which the instance uses the merge rule.
     pub merges: Vec<TableFilter>,
+    /// The instance is a member of a global binlog, so its frames get [notes](super::member).
+    pub is_member: bool,
     pub names: NameCase,
     /// An open transaction that is larger than this is spilled. The same limit applies to all prepared
     /// transactions together.
@@ -72,6 +76,9 @@ pub struct CaptureEngine {
     prepared: PreparedTransactions,
     search: Option<Box<XaSearch>>,
     committing: Option<Committing>,
+    is_member: bool,
+    /// The prepared transaction that the next commit belongs to.
+    committed_xid: Option<Xid>,
     schema: StreamSchema,
     /// Saves the dump's own format while a prepared transaction is read with the format under which it was
     /// written.
@@ -88,7 +95,8 @@ pub struct CaptureEngine {
 
 impl CaptureEngine {
     pub fn new(config: CaptureConfig, start: DumpStart) -> CaptureEngine {
-        let CaptureConfig { instance, origin, wanted, fed, merges, names, spill_bytes, reading } = config;
+        let CaptureConfig { instance, origin, wanted, fed, merges, is_member, names, spill_bytes, reading } =
+            config;
         let DumpStart { epoch, file, position, gtids, listed, files } = start;
         let mut assembler = Assembler::new(AssemblerConfig { spill_bytes });
         assembler.place(position.log_index, position.log_pos);
@@ -99,6 +107,8 @@ impl CaptureEngine {
             prepared: PreparedTransactions::new(spill_bytes, None),
             search: None,
             committing: None,
+            is_member,
+            committed_xid: None,
             schema: StreamSchema::new(&instance, [wanted, fed, merges], names),
             dump_format: None,
             stamper: Stamper { origin, reading, question: None, clock: None },
@@ -237,7 +247,7 @@ impl CaptureEngine {
             Assembled::Transaction(raw) => self.commit(raw, memory)?,
             Assembled::Ddl(raw) => self.statement(raw, memory),
             Assembled::Prepared { xid, mut transaction } => {
-                self.committing = Some(Committing::done(self.head(&mut transaction)));
+                self.pass_xa(&mut transaction, &xid, MemberEvent::Prepare);
                 self.prepared.hold(
                     xid,
                     self.schema.format()?,
@@ -246,16 +256,29 @@ impl CaptureEngine {
                     &mut self.effects,
                 )?;
             }
-            Assembled::Decided { xid, committed: true, transaction } => match self.prepared.take(&xid) {
-                Some(prepared) => self.commit_prepared(prepared, transaction, memory)?,
-                None => self.search = Some(Box::new(XaSearch::new(xid, transaction, &self.prepared))),
-            },
+            Assembled::Decided { xid, committed: true, transaction } => {
+                self.committed_xid = self.is_member.then(|| xid.clone());
+                match self.prepared.take(&xid) {
+                    Some(prepared) => self.commit_prepared(prepared, transaction, memory)?,
+                    None => self.search = Some(Box::new(XaSearch::new(xid, transaction, &self.prepared))),
+                }
+            }
             Assembled::Decided { xid, committed: false, mut transaction } => {
-                self.committing = Some(Committing::done(self.head(&mut transaction)));
+                self.pass_xa(&mut transaction, &xid, MemberEvent::Rollback);
                 self.prepared.forget(&xid, &mut self.effects);
             }
         }
         Ok(())
+    }
+
+    /// Passes an `XA PREPARE` or `XA ROLLBACK`. Only a member of a global binlog has a frame for it.
+    fn pass_xa(&mut self, raw: &mut RawTransaction, xid: &Xid, event: fn(XaBranch) -> MemberEvent) {
+        let mut head = self.head(raw);
+        if let Some(note) = &mut head.member {
+            note.event = event(XaBranch::of(xid));
+            head.end_without_rows(&mut self.effects);
+        }
+        self.committing = Some(Committing::done(head));
     }
 
     fn take_format(&mut self, event: &[u8], memory: &impl CaptureMemory) -> Result<(), EngineError> {
@@ -264,7 +287,10 @@ impl CaptureEngine {
     }
 
     fn commit(&mut self, mut raw: RawTransaction, memory: &impl CaptureMemory) -> Result<(), EngineError> {
-        let head = self.head(&mut raw);
+        let mut head = self.head(&mut raw);
+        if let (Some(note), Some(xid)) = (&mut head.member, self.committed_xid.take()) {
+            note.event = MemberEvent::Commit(XaBranch::of(&xid));
+        }
         self.stamper.prepare(&head, memory, &mut self.effects);
         let mut made = None;
         for ddl in raw.statements {
@@ -318,6 +344,7 @@ impl CaptureEngine {
             write_time: commit_time,
             format: self.schema.format_id(),
             inexact,
+            member: None,
         };
         if let Some(cause) = inexact {
             self.effects.push(CaptureEffect::MarkUnverified(Doubt::of_all(cause)));
@@ -338,6 +365,7 @@ impl CaptureEngine {
             write_time: raw.write_time,
             format: self.schema.format_id(),
             inexact: None,
+            member: self.is_member.then(MemberNote::default),
         }
     }
 

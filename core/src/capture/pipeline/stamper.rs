@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::effect::{CaptureEffect, CaptureMemory, EffectQueue};
 use super::inexact::with_note;
+use super::member::{MemberEvent, MemberNote};
 use crate::capture::ledger::Ledger;
 use crate::capture::stamp::{self, ClockRequest, MarkVersions, Scanned, StampTime};
 use crate::common::catalog::CatalogId;
@@ -38,6 +39,8 @@ pub(super) struct FrameHead {
     pub format: CatalogId,
     /// Why the binlog may not show exactly what the transaction did. Each of its frames gets a note of this.
     pub inexact: Option<DoubtCause>,
+    /// It is `None` unless the instance is a member of a global binlog.
+    pub member: Option<MemberNote>,
 }
 
 impl FrameHead {
@@ -45,6 +48,10 @@ impl FrameHead {
     pub fn frame(&self, body: Body, raw: Bytes) -> Transaction {
         let FrameHead { scn, server_id, commit_time, format, .. } = *self;
         let header = TransactionHeader { scn, server_id, gtid: self.gtid.clone(), commit_time, format, body };
+        let raw = match &self.member {
+            Some(note) => note.after(raw),
+            None => raw,
+        };
         let raw = match self.inexact {
             Some(cause) => with_note(&raw, cause),
             None => raw,
@@ -53,9 +60,10 @@ impl FrameHead {
     }
 
     /// Finishes a transaction that has nothing to capture. It still gets a frame if it may have written to
-    /// tables unseen.
+    /// tables unseen, or if the merger of a global binlog must see it.
     pub fn end_without_rows(&self, effects: &mut EffectQueue) {
-        if self.inexact == Some(DoubtCause::HiddenWrite) {
+        let is_for_merger = self.member.as_ref().is_some_and(|note| note.event != MemberEvent::Local);
+        if is_for_merger || self.inexact == Some(DoubtCause::HiddenWrite) {
             effects.push(CaptureEffect::Frame(self.frame(Body::Rows(Rows::default()), Bytes::new())));
         }
     }

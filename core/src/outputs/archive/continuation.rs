@@ -100,6 +100,7 @@ impl Listing {
             base: newest.map_or(base, |newest| &newest.base).to_owned(),
             log_name: head.log_name.clone(),
             made_s: head.made_s,
+            term: None,
             inherited_server_id: newest
                 .map(ArchiveFile::instance_server_id)
                 .filter(|id| *id != server.server_id),

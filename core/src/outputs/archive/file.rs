@@ -71,6 +71,9 @@ pub struct ArchiveFile {
     /// The [id of the instance](ArchiveFile::instance_server_id), where that is not the id of this file's server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub inherited_server_id: Option<u32>,
+    /// In a global binlog, the term of the merger that wrote the file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub term: Option<u64>,
 }
 
 impl ArchiveFile {

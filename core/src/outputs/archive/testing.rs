@@ -34,6 +34,7 @@ pub fn file(number: u32, before: &str) -> ArchiveFile {
         before: before.parse().expect("a state"),
         had: None,
         inherited_server_id: None,
+        term: None,
     }
 }
 

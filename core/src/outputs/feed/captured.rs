@@ -13,6 +13,9 @@ use crate::common::catalog::{CatalogEntry, CatalogItem};
 use crate::common::scn::Scn;
 use crate::common::tables::TableFilter;
 
+/// A global binlog reads each member as a feed with this prefix before its name. No feed can have such a name.
+const GLOBAL_PREFIX: &str = "/global/";
+
 /// The feeds of an instance, by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CapturedFeeds(pub BTreeMap<String, CapturedFeed>);
@@ -27,6 +30,16 @@ pub struct CapturedFeed {
 impl CapturedFeeds {
     pub fn tables(&self) -> Vec<TableFilter> {
         self.0.values().map(|feed| feed.tables.clone()).collect()
+    }
+
+    /// Makes the instance a member of the global instance with this full name.
+    pub fn add_global(&mut self, global: &str, tables: TableFilter) {
+        self.0.insert(format!("{GLOBAL_PREFIX}{global}"), CapturedFeed { tables, is_sent: false });
+    }
+
+    /// Whether the instance is a member of a global binlog.
+    pub fn has_global(&self) -> bool {
+        self.0.keys().any(|name| name.starts_with(GLOBAL_PREFIX))
     }
 
     /// The note to add to the catalog before capturing for these feeds, unless it already lists them.
@@ -57,6 +70,12 @@ pub fn captured_since(catalog: &[impl Borrow<CatalogEntry>], tables: &TableFilte
 /// Returns the SCN at which the feed was given a sink, or `None` if capture does not know of the sink yet.
 pub fn sent_since(catalog: &[impl Borrow<CatalogEntry>], feed: &str) -> Option<Scn> {
     since(catalog, |feeds| feeds.0.get(feed).is_some_and(|feed| feed.is_sent))
+}
+
+/// Returns the SCN after which the instance was captured as a member of this global instance, or `None` if it is not.
+pub fn member_since(catalog: &[impl Borrow<CatalogEntry>], global: &str) -> Option<Scn> {
+    let name = format!("{GLOBAL_PREFIX}{global}");
+    since(catalog, |feeds| feeds.0.contains_key(&name))
 }
 
 #[cfg(test)]

@@ -154,6 +154,7 @@ impl Runner {
         let config = CaptureConfig {
             merges: Vec::new(),
             fed: Vec::new(),
+            is_member: false,
             instance: "sh.main".into(),
             origin: InstanceId(1),
             wanted: vec![TableFilter::new(["d.*"])],
