@@ -30,6 +30,7 @@ pub mod identify;
 pub mod install;
 pub mod key_match;
 mod locate;
+pub mod member_tables;
 pub mod migrations;
 pub mod objects;
 pub mod probe;

@@ -67,7 +67,7 @@ fn added_key_column(mut words: TokenCursor<'_>) -> Option<Clause> {
 }
 
 /// Whether the clause gives the table another name, and does nothing else.
-pub(super) fn renames_table(mut words: TokenCursor<'_>) -> bool {
+pub(crate) fn renames_table(mut words: TokenCursor<'_>) -> bool {
     if !words.accept(&["RENAME"]) || words.begins(&["COLUMN", "INDEX", "KEY"]) {
         return false;
     }
@@ -77,7 +77,7 @@ pub(super) fn renames_table(mut words: TokenCursor<'_>) -> bool {
 }
 
 /// If this is an `ADD`, returns the definition of each item that it adds.
-pub(super) fn added<'a>(words: &mut TokenCursor<'a>) -> Option<Vec<TokenCursor<'a>>> {
+pub(crate) fn added<'a>(words: &mut TokenCursor<'a>) -> Option<Vec<TokenCursor<'a>>> {
     words.accept(&["ADD"]).then(|| {
         words.skip(&["COLUMN", "IF", "NOT", "EXISTS"]);
         words.group().map_or_else(|| vec![*words], |group| group.list().collect())
@@ -118,7 +118,7 @@ fn rule_if(is_one: bool) -> Clause {
 }
 
 /// Whether what is added is a column.
-pub(super) fn is_column(mut words: TokenCursor<'_>) -> bool {
+pub(crate) fn is_column(mut words: TokenCursor<'_>) -> bool {
     let is_other = words.begins(&["CONSTRAINT", "PRIMARY", "FOREIGN", "CHECK", "PARTITION"]);
     // These are not reserved: a column may be called so.
     let (is_index, may_be_name) = (words.begins(&INDEXES), words.accept(&["VECTOR", "SYSTEM", "PERIOD"]));
@@ -172,7 +172,7 @@ fn fill_of(words: TokenCursor<'_>) -> FillKind {
 }
 
 /// The expression after `DEFAULT` in a column definition, without enclosing parentheses.
-pub(super) fn default_of(definition: TokenCursor<'_>) -> Option<TokenCursor<'_>> {
+pub(crate) fn default_of(definition: TokenCursor<'_>) -> Option<TokenCursor<'_>> {
     let mut words = definition.behind("DEFAULT")?;
     if let Some(expression) = words.group() {
         return Some(expression);

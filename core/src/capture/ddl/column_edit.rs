@@ -105,7 +105,7 @@ fn change(mut words: TokenCursor<'_>) -> Option<(&str, EditKind)> {
 
 /// The type in a column definition that starts after the column's name. It is in lower case, and a synonym is
 /// replaced by the name that servers print.
-pub(super) fn type_name(mut definition: TokenCursor<'_>) -> Option<String> {
+pub(crate) fn type_name(mut definition: TokenCursor<'_>) -> Option<String> {
     definition.accept(&["NATIONAL"]);
     let name = definition.name()?.to_lowercase();
     let character_set = definition.behind("SET").or(definition.behind("CHARSET"));

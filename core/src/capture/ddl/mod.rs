@@ -26,8 +26,8 @@
 pub mod added_default;
 pub mod approval;
 pub mod binary_types;
-mod clause;
-mod column_edit;
+pub(crate) mod clause;
+pub(crate) mod column_edit;
 pub mod column_history;
 pub mod doubt;
 pub mod history;
