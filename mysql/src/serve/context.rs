@@ -5,9 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use mysql_async::Error;
 use rustls::ServerConfig;
 use tokio::time::timeout;
+use weft_actors::ports::SourceError;
 use weft_actors::ports::archive::Archive;
 use weft_actors::shared_cell::SharedCell;
 use weft_core::outputs::archive::file::ArchiveFile;
@@ -17,6 +20,7 @@ use super::privileges::{BinlogPrivilege, PrivilegeCache};
 use super::replies::ErrorReply;
 use super::upstream::Upstream;
 use crate::connect::{Endpoint, cause, is_connection_lost};
+use crate::global::GlobalMembers;
 use crate::servers::Servers;
 use crate::wire::SessionTraits;
 
@@ -28,6 +32,8 @@ pub struct ServerOptions {
     pub instance: String,
     pub archive: Arc<dyn Archive>,
     pub servers: Arc<Servers>,
+    /// The members, if the instance is a global one. Sessions then use those instead of `servers`.
+    pub members: Option<Arc<GlobalMembers>>,
     /// Passwords by user.
     pub accounts: BTreeMap<String, String>,
     /// If set, clients on other machines must use TLS.
@@ -51,8 +57,8 @@ impl ServerContext {
         self.options.archive.listing().newest().cloned()
     }
 
-    /// Logs in as `user` at the server with this id. Returns `None` if that server is down or accepts no
-    /// session.
+    /// Logs in as `user` at the server with this id, or at the first member of a global instance that responds. Returns
+    /// `None` if no such server accepts a session.
     ///
     /// # Errors
     /// The server rejects the account.
@@ -62,11 +68,37 @@ impl ServerContext {
         server_id: u32,
         traits: &SessionTraits,
     ) -> Result<Option<Upstream>, ErrorReply> {
-        let ServerOptions { servers, accounts, rights, .. } = &self.options;
+        let Some(members) = &self.options.members else {
+            let servers = &self.options.servers;
+            let upstream =
+                self.log_in_at(servers.with_id(server_id).boxed(), Some(server_id), user, traits).await?;
+            if upstream.is_none() {
+                servers.forget();
+            }
+            return Ok(upstream);
+        };
+        // A merged schema need not exist at any member.
+        let traits = SessionTraits { schema: Vec::new(), ..traits.clone() };
+        for member in &members.all {
+            if let Some(upstream) = self.log_in_at(member.primary().boxed(), None, user, &traits).await? {
+                return Ok(Some(upstream));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn log_in_at(
+        &self,
+        endpoint: BoxFuture<'_, Result<Endpoint, SourceError>>,
+        server_id: Option<u32>,
+        user: &str,
+        traits: &SessionTraits,
+    ) -> Result<Option<Upstream>, ErrorReply> {
+        let ServerOptions { accounts, rights, .. } = &self.options;
         let opening = async {
-            let Ok(endpoint) = servers.with_id(server_id).await else { return Ok(None) };
+            let Ok(endpoint) = endpoint.await else { return Ok(None) };
             let endpoint = Endpoint { user: user.to_owned(), password: accounts[user].clone(), ..endpoint };
-            Upstream::open(&endpoint, traits, Some(server_id)).await
+            Upstream::open(&endpoint, traits, server_id).await
         };
         match timeout(LOGIN_MAX, opening).await {
             Ok(Ok(Some(upstream))) => Ok(Some(upstream)),
@@ -86,10 +118,7 @@ impl ServerContext {
                 }
                 Err(refused)
             }
-            Ok(Ok(None) | Err(_)) | Err(_) => {
-                servers.forget();
-                Ok(None)
-            }
+            Ok(Ok(None) | Err(_)) | Err(_) => Ok(None),
         }
     }
 

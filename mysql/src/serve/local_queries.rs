@@ -93,7 +93,7 @@ impl LocalQueries<'_> {
     }
 
     /// Returns `None` if the server's flavour has no such variable.
-    fn variable(&self, name: &str) -> Option<String> {
+    pub fn variable(&self, name: &str) -> Option<String> {
         let server = self.server;
         Some(match (name, server.flavour) {
             ("server_id", _) => self.server_id.to_string(),
@@ -104,6 +104,10 @@ impl LocalQueries<'_> {
             ("gtid_mode", Flavour::MySql) => server.gtid_mode.clone(),
             ("gtid_purged", Flavour::MySql) => {
                 self.options.archive.listing().purged(self.primary)?.to_string()
+            }
+            ("gtid_executed", Flavour::MySql)
+            | ("gtid_binlog_pos" | "gtid_binlog_state" | "gtid_current_pos", Flavour::MariaDb) => {
+                self.options.archive.listing().gtids.position().to_string()
             }
             _ => return None,
         })
@@ -143,6 +147,23 @@ impl LocalQueries<'_> {
         };
         let rows = text.map(|text| vec![Some(name.to_owned()), Some(text)]);
         self.rows(client, &[("Variable_name", Text), ("Value", Text)], Vec::from_iter(rows));
+    }
+
+    /// Replies to `SHOW MASTER STATUS` with the end of the archive.
+    pub fn show_end(&self, client: &mut ClientPackets) {
+        let columns = ["File", "Position", "Binlog_Do_DB", "Binlog_Ignore_DB", "Executed_Gtid_Set"];
+        let count = if self.server.flavour == Flavour::MySql { 5 } else { 4 };
+        let columns: Vec<_> = columns.into_iter().zip([Text, Number, Text, Text, Text]).take(count).collect();
+        let listing = self.options.archive.listing();
+        let row = |(file, end): (&ArchiveFile, u64)| {
+            let gtids = listing.gtids.position().to_string();
+            [file.name(), end.to_string(), String::new(), String::new(), gtids]
+                .into_iter()
+                .take(count)
+                .map(Some)
+                .collect()
+        };
+        self.rows(client, &columns, Vec::from_iter(listing.history().next().map(row)));
     }
 
     /// `newest` is the database's newest binlog file, for which the reply waits.

@@ -8,6 +8,7 @@
 //! | `upstream` | Forwards commands over the client's own database session. |
 //! | `privileges` | Checks the account's privileges at the database. |
 //! | `local_queries` | Replies to statements about the binlog. |
+//! | `merged` | Runs statements about the tables of a global instance. |
 //! | `dump` | Sends binlog events. |
 //! | `promotion` | Withholds events that a promoted replica lacks. |
 //! | `replies` | Encodes reply packets. |
@@ -19,6 +20,7 @@ mod context;
 mod dump;
 mod greeting;
 mod local_queries;
+mod merged;
 mod privileges;
 mod promotion;
 mod replies;

@@ -34,13 +34,16 @@ impl<'a> PromotionGuard<'a> {
     /// that it lacks.
     pub async fn begin(options: &'a ServerOptions) -> Result<PromotionGuard<'a>, ArchiveReadError> {
         let mut guard = PromotionGuard { options, trusted_until: Instant::now() };
-        guard.hold_back(|old| options.servers.promotion_over(old, None)).await?;
+        // The merger of a global instance handles the promotions of its members.
+        if options.members.is_none() {
+            guard.hold_back(|old| options.servers.promotion_over(old, None)).await?;
+        }
         Ok(guard)
     }
 
     pub fn is_due(&self) -> bool {
         let has_grown = || self.options.archive.grew_at().is_some_and(|at| at.elapsed() < TRUSTED_FOR);
-        Instant::now() >= self.trusted_until && !has_grown()
+        self.options.members.is_none() && Instant::now() >= self.trusted_until && !has_grown()
     }
 
     pub async fn renew(&mut self) -> Result<(), ArchiveReadError> {

@@ -12,6 +12,7 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use weft_core::common::flavour::Flavour;
 use weft_core::outputs::archive::file::ArchiveFile;
+use weft_core::outputs::serve::merged::{BINLOG_VARIABLES, MergedStatement};
 use weft_core::outputs::serve::options::{ClientGtids, DumpOptions};
 use weft_core::outputs::serve::primary::PrimaryGtids;
 use weft_core::outputs::serve::request::{ClientCommand, DumpCommand, ReplyShape};
@@ -22,6 +23,7 @@ use super::context::ServerContext;
 use super::dump;
 use super::greeting::{Greeting, PASSED_ON};
 use super::local_queries::{LocalQueries, renamed};
+use super::merged::{MergedSession, changed_pair, unsupported};
 use super::privileges::BinlogPrivilege;
 use super::replies::{self, AUTOCOMMIT, ClientPackets, ErrorReply};
 use super::upstream::Upstream;
@@ -30,6 +32,7 @@ use crate::wire::{Packets, SessionTraits};
 /// These match a server's default `connect_timeout` and `wait_timeout`.
 const GREETING_MAX: Duration = Duration::from_secs(10);
 const IDLE_MAX: Duration = Duration::from_secs(8 * 3_600);
+const COM_INIT_DB: u8 = 0x02;
 const COMMAND_BYTES_MAX: usize = 64 << 20;
 /// More than twice as many user variables as any known client sets.
 const VARIABLES_MAX: usize = 32;
@@ -82,6 +85,8 @@ struct ClientSession<'a> {
     address: String,
     /// `None` if the database was down at login.
     upstream: Option<Upstream>,
+    /// `None` unless the instance is a global one.
+    merged: Option<MergedSession<'a>>,
     /// The database's GTIDs when they were last read.
     primary: Option<PrimaryGtids>,
     variables: BTreeMap<String, String>,
@@ -109,9 +114,10 @@ impl<'a> ClientSession<'a> {
             Ok::<_, ErrorReply>((
                 context.log_in(&login.user, newest.server.server_id, &traits).await?,
                 login.user,
+                traits,
             ))
         };
-        let (upstream, user) = match logged_in.await {
+        let (upstream, user, traits) = match logged_in.await {
             Ok(logged_in) => logged_in,
             Err(refused) => {
                 tracing::info!(instance = context.options.instance, %from, why = refused.message,
@@ -121,6 +127,10 @@ impl<'a> ClientSession<'a> {
             }
         };
         entry.is_of(&user);
+        let account = (user.clone(), context.options.accounts[&user].clone());
+        let members = context.options.members.as_deref();
+        let merged =
+            members.map(|members| MergedSession::new(members, newest.server.flavour, account, traits));
         let (client, address, variables) =
             (client.up_to(COMMAND_BYTES_MAX), from.to_string(), BTreeMap::new());
         Some(ClientSession {
@@ -131,6 +141,7 @@ impl<'a> ClientSession<'a> {
             user,
             address,
             upstream,
+            merged,
             variables,
             primary: None,
             skips_marked: false,
@@ -192,7 +203,9 @@ impl<'a> ClientSession<'a> {
             }
             ClientCommand::Query(text) => self.statement(ClientStatement::of(text), packet).await?,
             ClientCommand::Prepare(text) => match ClientStatement::of(text) {
-                ClientStatement::Other | ClientStatement::Set { others: true, .. } => {
+                ClientStatement::Other | ClientStatement::Set { others: true, .. }
+                    if self.merged.is_none() =>
+                {
                     self.pass(packet, ReplyShape::Prepared).await?;
                 }
                 _ => Err(ErrorReply::new(
@@ -211,9 +224,19 @@ impl<'a> ClientSession<'a> {
             ClientCommand::Ping => self.pass_if_up(packet).await?,
             ClientCommand::Reset => {
                 (self.variables, self.skips_marked) = (BTreeMap::new(), false);
+                self.merged.iter_mut().for_each(MergedSession::forget_settings);
                 self.pass_if_up(packet).await?;
             }
-            ClientCommand::Passed(shape) => self.pass(packet, shape).await?,
+            ClientCommand::Passed(shape) => match (&mut self.merged, packet) {
+                (None, _) => self.pass(packet, shape).await?,
+                (Some(merged), [COM_INIT_DB, schema @ ..]) => {
+                    merged
+                        .run(MergedStatement::Use(String::from_utf8_lossy(schema).into()), &mut self.client)
+                        .await?;
+                }
+                (Some(_), _) if shape == ReplyShape::Nothing => {}
+                (Some(_), _) => Err(unsupported())?,
+            },
             ClientCommand::Unoffered => Err(ErrorReply::new(1047, "08S01", "Unknown command"))?,
         }
         Ok(true)
@@ -227,7 +250,9 @@ impl<'a> ClientSession<'a> {
             ClientStatement::Set { assigned, others, skips_marked } => {
                 self.set(assigned).await?;
                 self.skips_marked = skips_marked.unwrap_or(self.skips_marked);
-                if others {
+                if others && self.merged.is_some() {
+                    return self.merged_statement(packet).await;
+                } else if others {
                     return self.pass_if_up(packet).await;
                 }
                 self.done();
@@ -242,8 +267,8 @@ impl<'a> ClientSession<'a> {
                 answers.show_variable(client, name, &value);
             }
             ClientStatement::ShowLogs => {
-                let newest =
-                    self.require(BinlogPrivilege::Files).await?.and_then(|name| self.newest.rename(&name));
+                let newest = self.require(BinlogPrivilege::Files).await?.filter(|_| self.merged.is_none());
+                let newest = newest.and_then(|name| self.newest.rename(&name));
                 let (answers, client) = self.answers();
                 answers.show_logs(client, newest.as_deref()).await?;
             }
@@ -252,11 +277,48 @@ impl<'a> ClientSession<'a> {
                 let (answers, client) = self.answers();
                 answers.show_events(client, &wanted).await?;
             }
+            ClientStatement::ShowStatus if self.merged.is_some() => {
+                self.require(BinlogPrivilege::Files).await?;
+                let (answers, client) = self.answers();
+                answers.show_end(client);
+            }
             ClientStatement::ShowStatus => self.show_status(packet).await?,
             ClientStatement::Kill(id) => self.kill(id)?,
+            ClientStatement::Other if self.merged.is_some() => self.merged_statement(packet).await?,
             ClientStatement::Other => self.pass(packet, ReplyShape::Results).await?,
         }
         Ok(())
+    }
+
+    /// Runs a statement that a server would get, for a global instance.
+    async fn merged_statement(&mut self, packet: &[u8]) -> Result<(), ErrorReply> {
+        let text = String::from_utf8_lossy(&packet[1..]);
+        if let Some(ClientStatement::Select(columns)) = ClientStatement::of_binlog_end(&text) {
+            let (answers, client) = self.answers();
+            return answers.select(client, &columns).await;
+        }
+        let merged = self.merged.as_mut().ok_or_else(unsupported)?;
+        match MergedStatement::of(&text, &merged.schema) {
+            MergedStatement::Setting => {
+                if let Some(upstream) = &mut self.upstream {
+                    upstream.ask(packet).await?;
+                }
+                merged.remember(packet)?;
+                self.done();
+                Ok(())
+            }
+            MergedStatement::Forwarded => self.pass(packet, ReplyShape::Results).await,
+            MergedStatement::Variables => {
+                let own = BINLOG_VARIABLES.map(|name| (name, self.answers().0.variable(name)));
+                let replaced = |name: &str, _: &str| {
+                    Some([name.to_owned(), own.iter().find(|(known, _)| *known == name)?.1.clone()?])
+                };
+                let (upstream, change) =
+                    (self.upstream.as_mut().ok_or_else(down)?, |row: &[u8]| changed_pair(row, replaced));
+                Ok(upstream.pass_changing(packet, ReplyShape::Results, &mut self.client, &change).await?)
+            }
+            statement => merged.run(statement, &mut self.client).await,
+        }
     }
 
     fn status(&self) -> u16 {
@@ -276,7 +338,10 @@ impl<'a> ClientSession<'a> {
     }
 
     async fn ask_primary(&mut self) -> Result<(), ErrorReply> {
-        if let Some(upstream) = &mut self.upstream {
+        if self.merged.is_some() {
+            // A global binlog has no GTIDs besides those in its files.
+            self.primary = Some(PrimaryGtids::default());
+        } else if let Some(upstream) = &mut self.upstream {
             let answer = upstream.value(PrimaryGtids::query(self.newest.server.flavour)).await?;
             self.primary = answer.and_then(|answer| PrimaryGtids::parse(&answer).ok());
         }

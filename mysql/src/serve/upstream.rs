@@ -127,6 +127,32 @@ impl Upstream {
         Ok(())
     }
 
+    /// Runs a query and relays its rows, but not the end of the result, so that more rows can follow. The column
+    /// definitions are relayed only `with_columns`.
+    pub async fn pass_rows(
+        &mut self,
+        command: &[u8],
+        with_columns: bool,
+        client: &mut ClientPackets,
+    ) -> Result<(), Error> {
+        self.session.packets.command(command).await?;
+        let mut is_in_rows = false;
+        loop {
+            let packet = self.session.packets.read().await?;
+            if packet.first() == Some(&ERROR) {
+                return Err(refusal(packet));
+            } else if is_in_rows && is_end(packet) {
+                return Ok(());
+            } else if is_in_rows || with_columns {
+                client.queue(packet);
+            }
+            is_in_rows |= is_end(packet);
+            if client.queued() > QUEUED_BYTES_MAX {
+                client.flush().await?;
+            }
+        }
+    }
+
     /// Relays one result. Returns false if it ended with an error.
     async fn result(
         &mut self,

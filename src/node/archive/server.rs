@@ -24,6 +24,11 @@ pub(super) async fn run(instance_archive: &InstanceArchive) {
             None => instance_archive.is_open.set(true),
         }
     };
+    // A global binlog has no database to be compared with.
+    if instance_archive.plan.global.is_some() {
+        listening.await;
+        return std::future::pending().await;
+    }
     let measuring = archive_lag::keep_measuring(
         instance_archive.archive(),
         instance_archive.servers.clone(),
@@ -51,6 +56,7 @@ async fn listen(
             instance: instance_archive.plan.instance.clone(),
             archive: instance_archive.archive().clone(),
             servers: instance_archive.servers.clone(),
+            members: instance_archive.plan.members.0.clone(),
             accounts: accounts.reveal().clone(),
             tls: instance_archive.plan.tls.0.clone(),
             rights: PrivilegeCache::new(&granted, Box::new(save_privileges)),

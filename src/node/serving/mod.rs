@@ -6,6 +6,7 @@
 //! | `archive` | The settings of each binlog archive. |
 //! | `context` | The resources that do not depend on the configuration. |
 //! | `direction` | Builds the directions into this site. |
+//! | `global_source` | Builds what reads a global instance. |
 //! | `homes` | This site's copy of each home map. |
 //! | `instance` | Builds the replicator of each instance. |
 //! | `resolver` | Builds the conflict resolver and its rules. |
@@ -17,6 +18,7 @@
 pub mod archive;
 pub mod context;
 pub mod direction;
+pub mod global_source;
 pub mod homes;
 pub mod instance;
 pub mod resolver;

@@ -19,6 +19,9 @@ const SOURCE_VARIABLES: [&str; 7] = [
     "gtid_purged",
     "weft_instance",
 ];
+/// The system variables that say where the binlog ends. Weft answers them only for a global instance.
+const END_VARIABLES: [&str; 4] =
+    ["gtid_executed", "gtid_binlog_pos", "gtid_binlog_state", "gtid_current_pos"];
 const SEMI_SYNC: [&str; 2] = ["rpl_semi_sync_master_enabled", "rpl_semi_sync_source_enabled"];
 
 /// A value that Weft can compute without the database. Names are in lower case.
@@ -61,6 +64,21 @@ pub enum ClientStatement {
 }
 
 impl ClientStatement {
+    /// Recognizes `SELECT @@variable` for a variable that says where the binlog ends.
+    pub fn of_binlog_end(text: &str) -> Option<ClientStatement> {
+        let mut tokens = placed_tokens(text.get(..text.len().min(OWN_BYTES_MAX))?);
+        tokens.pop_if(|(last, _)| *last == SqlToken::Mark(';'));
+        let mut words = TokenCursor::new(text, &tokens);
+        words.accept(&["SELECT"]).then_some(())?;
+        let column = words.text().to_owned();
+        let name = match words.accept(&["@@GLOBAL"]) && words.accept_mark('.') {
+            true => read_word(&mut words)?,
+            false => read_word(&mut words)?.strip_prefix("@@")?.to_owned(),
+        };
+        let name = END_VARIABLES.into_iter().find(|known| *known == name && words.is_empty())?;
+        Some(ClientStatement::Select(vec![(column, SourceValue::SourceVariable(name))]))
+    }
+
     /// Returns whether the statement reads `gtid_purged`.
     pub fn asks_what_is_purged(&self) -> bool {
         let is_purged = |value: &SourceValue| *value == SourceValue::SourceVariable("gtid_purged");
