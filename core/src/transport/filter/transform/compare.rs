@@ -1,17 +1,21 @@
 //! Compares a column's values with a literal from a `where` condition, exactly as the server would.
 
 use std::cmp::Ordering;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
-use super::parse::Literal;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::parse::{ConditionDialect, Literal};
 use crate::capture::binlog::decimal;
 use crate::capture::binlog::image::*;
 use crate::capture::binlog::value::Value;
 use crate::capture::key::collation;
 use crate::common::byte_cursor::Malformed;
-use crate::common::catalog::Column;
+use crate::common::catalog::{ADDRESSES, Column};
 use crate::common::charset;
 use crate::common::charset::BINARY;
-use crate::common::time::days_since_1970;
+use crate::common::gtid::Uuid;
+use crate::common::time::{civil_date, days_since_1970};
 
 /// Why a column cannot be compared with a literal.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -39,7 +43,9 @@ pub enum NotComparable {
 
 /// A literal, ready to be compared.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Comparand {
+pub(crate) enum Comparand {
+    Integer(i128),
+    /// A number that has a fraction, or is too large for [`Comparand::Integer`].
     Number(ExactDecimal),
     Double(f64),
     /// The collation key of a string in the column's collation.
@@ -53,7 +59,7 @@ pub(super) enum Comparand {
 
 /// An exact decimal number without needless zeros.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct ExactDecimal {
+pub(crate) struct ExactDecimal {
     negative: bool,
     whole: String,
     decimals: String,
@@ -99,6 +105,7 @@ impl Comparand {
         column: &Column,
         literal: &Literal,
         ordered: bool,
+        dialect: ConditionDialect,
     ) -> Result<Option<Comparand>, NotComparable> {
         let number = || match literal {
             Literal::Number(text) => Ok(text.as_str()),
@@ -108,25 +115,35 @@ impl Comparand {
             Literal::Text(text) => Ok(text.as_str()),
             _ => Err(NotComparable::TextWanted),
         };
-        let kind = ComparisonKind::of(column)?;
+        let kind = ComparisonKind::of(column, dialect)?;
         if *literal == Literal::Null {
             return Ok(None);
         }
         Ok(Some(match kind {
-            ComparisonKind::Exact => Comparand::Number(ExactDecimal::new(number()?)),
+            ComparisonKind::Exact => Comparand::number(number()?),
             ComparisonKind::Double => {
                 Comparand::Double(number()?.parse().map_err(|_| NotComparable::NumberWanted)?)
             }
             ComparisonKind::Year => match number()?.parse::<u16>() {
-                Ok(1000..=9999) => Comparand::Number(ExactDecimal::new(number()?)),
+                Ok(1000..=9999) => Comparand::number(number()?),
                 _ => return Err(NotComparable::YearWanted),
             },
-            ComparisonKind::Text if ordered => {
+            ComparisonKind::Text | ComparisonKind::Address if ordered => {
                 text()?;
                 return Err(NotComparable::TextIsNotOrdered);
             }
             ComparisonKind::Text => Comparand::Weights(weights(column.collation, text()?)?),
-            ComparisonKind::Bytes => Comparand::Bytes(text()?.as_bytes().to_vec()),
+            ComparisonKind::Bytes => {
+                let text = text()?;
+                // The gateway sends binary values in this form.
+                let digits = text.strip_prefix("0x").filter(|_| dialect == ConditionDialect::Gateway);
+                let decoded = digits.and_then(|digits| hex::decode(digits).ok());
+                Comparand::Bytes(decoded.unwrap_or_else(|| text.as_bytes().to_vec()))
+            }
+            ComparisonKind::Address => Comparand::Bytes(
+                address(column, text()?)
+                    .ok_or(NotComparable::MomentWanted("in which the server prints it"))?,
+            ),
             ComparisonKind::Moment => {
                 const FORMS: &str = "'YYYY-MM-DD' or 'YYYY-MM-DD HH:MM:SS'";
                 Comparand::Moment(moment(text()?).ok_or(NotComparable::MomentWanted(FORMS))?)
@@ -135,6 +152,53 @@ impl Comparand {
                 Comparand::Span(span(text()?).ok_or(NotComparable::MomentWanted("'HH:MM:SS'"))?)
             }
         }))
+    }
+
+    fn number(text: &str) -> Comparand {
+        let whole = text.split_once('.').filter(|(_, decimals)| decimals.bytes().all(|digit| digit == b'0'));
+        let integer = whole.map_or(text, |(whole, _)| whole).parse();
+        integer.map_or_else(|_| Comparand::Number(ExactDecimal::new(text)), Comparand::Integer)
+    }
+
+    /// The comparand that is equal to every literal which equals the value. Returns `None` for NULL, and for a value
+    /// that cannot be compared.
+    pub fn of_value(column: &Column, value: &Value<'_>) -> Option<Comparand> {
+        Some(match *value {
+            Value::Null | Value::Set(_) => return None,
+            Value::Int(_) | Value::UInt(_) | Value::Year(_) | Value::Bit(_) => {
+                Comparand::Integer(integer(value)?)
+            }
+            Value::Decimal { packed, precision, scale } => {
+                let mut text = String::new();
+                decimal::write_text(&mut text, packed, precision, scale).ok()?;
+                Comparand::number(&text)
+            }
+            Value::Float(_) | Value::Double(_) => Comparand::Double(double(value)?),
+            Value::Date { .. } | Value::DateTime { .. } | Value::Timestamp { .. } => {
+                Comparand::Moment(moment_of(value)?)
+            }
+            Value::Time { .. } => Comparand::Span(span_of(value)?),
+            Value::Bytes(_) if column.text_collation().is_none() => {
+                Comparand::Bytes(bytes_of(column, value)?)
+            }
+            Value::Bytes(_) | Value::Enum(_) => {
+                Comparand::Weights(collation::collation_key(column.collation, text_of(column, value)?)?)
+            }
+        })
+    }
+
+    /// A hash that is the same for equal comparands.
+    pub fn digest(&self, seed: u64) -> u64 {
+        let hash = |bytes: &[u8]| xxh3_64_with_seed(bytes, seed);
+        match self {
+            Comparand::Integer(number) => hash(&number.to_le_bytes()),
+            Comparand::Number(number) => hash(format!("{}.{}", number.whole, number.decimals).as_bytes()),
+            // The addition turns -0 into 0.
+            Comparand::Double(number) => hash(&(number + 0.0).to_le_bytes()),
+            Comparand::Weights(bytes) | Comparand::Bytes(bytes) => hash(bytes),
+            Comparand::Moment(fields) => hash(fields.map(u32::to_le_bytes).as_flattened()),
+            Comparand::Span(span) => hash(&span.to_le_bytes()),
+        }
     }
 
     /// Compares the value with the literal. Returns `None` if the value is NULL.
@@ -146,6 +210,10 @@ impl Comparand {
             return Ok(None);
         }
         let order = match self {
+            Comparand::Integer(number) => match integer(value) {
+                Some(value) => Some(value.cmp(number)),
+                None => exact(value)?.map(|value| value.cmp(&ExactDecimal::new(&number.to_string()))),
+            },
             Comparand::Number(number) => exact(value)?.map(|value| value.cmp(number)),
             Comparand::Double(number) => double(value).and_then(|value| value.partial_cmp(number)),
             Comparand::Weights(weights) => text_of(column, value)
@@ -167,12 +235,14 @@ enum ComparisonKind {
     Year,
     Text,
     Bytes,
+    Address,
     Moment,
     Span,
 }
 
 impl ComparisonKind {
-    fn of(column: &Column) -> Result<ComparisonKind, NotComparable> {
+    fn of(column: &Column, dialect: ConditionDialect) -> Result<ComparisonKind, NotComparable> {
+        let is_gateway = dialect == ConditionDialect::Gateway;
         let told = column.column_type.as_deref().unwrap_or_default();
         Ok(match real_type(column.type_code, column.meta) {
             TINY | SHORT | INT24 | LONG | LONGLONG | NEWDECIMAL => ComparisonKind::Exact,
@@ -180,6 +250,9 @@ impl ComparisonKind {
             YEAR => ComparisonKind::Year,
             DATE | NEWDATE | DATETIME | DATETIME2 => ComparisonKind::Moment,
             TIME | TIME2 => ComparisonKind::Span,
+            BIT if is_gateway => ComparisonKind::Exact,
+            TIMESTAMP | TIMESTAMP2 if is_gateway => ComparisonKind::Moment,
+            STRING if is_gateway && ADDRESSES.contains(&told) => ComparisonKind::Address,
             // UUID and INET columns are logged as binary strings, but do not compare like those.
             STRING if column.collation == BINARY && !told.starts_with("binary") => {
                 return Err(NotComparable::Type);
@@ -217,17 +290,42 @@ fn weights(id: u16, text: &str) -> Result<Vec<u8>, NotComparable> {
     collation::collation_key(id, text.as_bytes()).ok_or(NotComparable::Collation(id))
 }
 
+/// Whether the gateway compares the column with numbers, and not with strings.
+pub(crate) fn takes_numbers(column: &Column) -> bool {
+    let kind = ComparisonKind::of(column, ConditionDialect::Gateway);
+    matches!(kind, Ok(ComparisonKind::Exact | ComparisonKind::Double | ComparisonKind::Year))
+}
+
+/// The bytes of a UUID, INET4 or INET6 value.
+fn address(column: &Column, text: &str) -> Option<Vec<u8>> {
+    match column.column_type.as_deref()? {
+        "inet4" => text.parse::<Ipv4Addr>().ok().map(|address| address.octets().to_vec()),
+        "inet6" => text.parse::<Ipv6Addr>().ok().map(|address| address.octets().to_vec()),
+        _ => text.parse::<Uuid>().ok().map(|uuid| uuid.0.to_vec()),
+    }
+}
+
+fn integer(value: &Value<'_>) -> Option<i128> {
+    match *value {
+        Value::Int(number) => Some(number.into()),
+        Value::UInt(number) => Some(number.into()),
+        Value::Year(year) => Some(year.into()),
+        Value::Bit(bits) => Some(bits.iter().take(8).fold(0, |number, byte| number << 8 | i128::from(*byte))),
+        _ => None,
+    }
+}
+
 fn exact(value: &Value<'_>) -> Result<Option<ExactDecimal>, Malformed> {
     Ok(Some(ExactDecimal::new(&match *value {
-        Value::Int(number) => number.to_string(),
-        Value::UInt(number) => number.to_string(),
-        Value::Year(year) => year.to_string(),
         Value::Decimal { packed, precision, scale } => {
             let mut text = String::new();
             decimal::write_text(&mut text, packed, precision, scale)?;
             text
         }
-        _ => return Ok(None),
+        _ => match integer(value) {
+            Some(number) => number.to_string(),
+            None => return Ok(None),
+        },
     })))
 }
 
@@ -269,6 +367,11 @@ fn moment_of(value: &Value<'_>) -> Option<[u32; 7]> {
         Value::Date { year, month, day } => [year.into(), month.into(), day.into(), 0, 0, 0, 0],
         Value::DateTime { year, month, day, hour, minute, second, micros, .. } => {
             [year.into(), month.into(), day.into(), hour.into(), minute.into(), second.into(), micros]
+        }
+        Value::Timestamp { seconds: 0, micros: 0, .. } => [0; 7],
+        Value::Timestamp { seconds, micros, .. } => {
+            let ((year, month, day), clock) = (civil_date(seconds / 86_400), seconds % 86_400);
+            [year.into(), month.into(), day.into(), clock / 3_600, clock / 60 % 60, clock % 60, micros]
         }
         _ => return None,
     })

@@ -13,11 +13,14 @@
 //! | DATE, DATETIME | `'YYYY-MM-DD'`, `'YYYY-MM-DD HH:MM:SS[.ffffff]'` | field by field |
 //! | TIME | `'[-]HH:MM:SS[.ffffff]'` | as a duration |
 //! | any | NULL | unknown |
+//!
+//! The gateway's dialect also compares BIT with numbers, TIMESTAMP like DATETIME in UTC, UUID and INET with their
+//! texts, and binary strings with `'0x…'`.
 
 use std::cmp::Ordering;
 
 use super::compare::{Comparand, NotComparable};
-use super::parse::{ComparisonOperator, Expr, Literal};
+use super::parse::{ComparisonOperator, ConditionDialect, Expr, Literal};
 use crate::capture::binlog::value::Value;
 use crate::common::byte_cursor::Malformed;
 use crate::common::catalog::{Column, TableVersion};
@@ -53,7 +56,19 @@ impl RowPredicate {
     /// # Errors
     /// A column does not exist, or cannot be compared exactly.
     pub fn new(expr: &Expr, table: &TableVersion) -> Result<RowPredicate, ConditionError> {
-        node(expr, table).map(RowPredicate)
+        RowPredicate::in_dialect(expr, table, ConditionDialect::Transform)
+    }
+
+    /// Like [`RowPredicate::new`], in either dialect.
+    ///
+    /// # Errors
+    /// A column does not exist, or cannot be compared exactly.
+    pub fn in_dialect(
+        expr: &Expr,
+        table: &TableVersion,
+        dialect: ConditionDialect,
+    ) -> Result<RowPredicate, ConditionError> {
+        node(expr, table, dialect).map(RowPredicate)
     }
 
     /// Whether the row is wanted: what the predicate says is true, neither false nor unknown.
@@ -70,23 +85,24 @@ pub(super) fn find_column(table: &TableVersion, name: &str) -> Option<usize> {
     table.columns.iter().position(|column| column.name.to_lowercase() == name.to_lowercase())
 }
 
-fn node(expr: &Expr, table: &TableVersion) -> Result<Node, ConditionError> {
+fn node(expr: &Expr, table: &TableVersion, dialect: ConditionDialect) -> Result<Node, ConditionError> {
     let place =
         |name: &String| find_column(table, name).ok_or_else(|| ConditionError::NoColumn(name.clone()));
-    let nodes = |list: &[Expr]| list.iter().map(|one| node(one, table)).collect::<Result<Vec<_>, _>>();
+    let nodes =
+        |list: &[Expr]| list.iter().map(|one| node(one, table, dialect)).collect::<Result<Vec<_>, _>>();
     Ok(match expr {
         Expr::All(list) => Node::All(nodes(list)?),
         Expr::Any(list) => Node::Any(nodes(list)?),
-        Expr::Not(inner) => Node::Not(Box::new(node(inner, table)?)),
+        Expr::Not(inner) => Node::Not(Box::new(node(inner, table, dialect)?)),
         Expr::IsNull(name) => Node::IsNull(place(name)?),
         Expr::Compare(name, sign, literal) => {
             let at = place(name)?;
             let ordered = !matches!(sign, ComparisonOperator::Equal | ComparisonOperator::NotEqual);
-            Node::Compare(at, *sign, comparand(&table.columns[at], literal, ordered)?)
+            Node::Compare(at, *sign, comparand(&table.columns[at], literal, ordered, dialect)?)
         }
         Expr::In(name, list) => {
             let at = place(name)?;
-            let of = |literal| comparand(&table.columns[at], literal, false);
+            let of = |literal| comparand(&table.columns[at], literal, false, dialect);
             let all = list.iter().map(of).collect::<Result<Vec<_>, _>>()?;
             let nulls = all.iter().any(Option::is_none);
             Node::In(at, nulls, all.into_iter().flatten().collect())
@@ -94,8 +110,14 @@ fn node(expr: &Expr, table: &TableVersion) -> Result<Node, ConditionError> {
     })
 }
 
-fn comparand(column: &Column, literal: &Literal, ordered: bool) -> Result<Option<Comparand>, ConditionError> {
-    Comparand::new(column, literal, ordered).map_err(|cause| ConditionError::NotComparable {
+/// Returns `None` for NULL.
+pub(crate) fn comparand(
+    column: &Column,
+    literal: &Literal,
+    ordered: bool,
+    dialect: ConditionDialect,
+) -> Result<Option<Comparand>, ConditionError> {
+    Comparand::new(column, literal, ordered, dialect).map_err(|cause| ConditionError::NotComparable {
         column: column.name.clone(),
         column_type: column.column_type.clone().unwrap_or_else(|| format!("type {}", column.type_code)),
         cause,
@@ -116,18 +138,15 @@ fn truth(node: &Node, columns: &[Column], row: &[Value<'_>]) -> Result<Option<bo
             }
             None => None,
         },
-        Node::In(at, nulls, list) => {
-            let mut unknown = *nulls;
-            for comparand in list {
-                match comparand.order(&columns[*at], value(row, *at)?)? {
-                    Some(Ordering::Equal) => return Ok(Some(true)),
-                    Some(_) => {}
-                    None => unknown = true,
-                }
+        Node::In(_, nulls, list) if list.is_empty() => (!nulls).then_some(false),
+        Node::In(at, nulls, list) => match value(row, *at)? {
+            Value::Null => None,
+            value => {
+                let unreadable = Malformed::Short { what: "value of a column in a condition" };
+                let is_listed = list.contains(&Comparand::of_value(&columns[*at], value).ok_or(unreadable)?);
+                (is_listed || !nulls).then_some(is_listed)
             }
-            // A list of nothing but NULLs leaves a NULL value unknown too.
-            (!unknown).then_some(false)
-        }
+        },
     })
 }
 

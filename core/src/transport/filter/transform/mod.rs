@@ -20,13 +20,14 @@
 //! A condition whose result is unknown (NULL) counts as false.
 
 mod cascades;
-mod compare;
+pub(crate) mod compare;
 pub mod condition;
 mod fit;
 mod follow;
 pub mod mask;
 pub mod parse;
 mod rewrite;
+mod tokens;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -13,93 +13,129 @@
 //! As in the server, `NOT` has a lower precedence than a comparison and a higher one than `AND`. Text is in
 //! single quotes, and a quote in it is doubled. A backslash is refused, because its meaning depends on
 //! `sql_mode`.
+//!
+//! The sync gateway's dialect adds names in double quotes, `TRUE`, `FALSE`, variables in place of literals, and
+//! two more forms of `IN`:
+//!
+//! ```text
+//! variable = '$' name {'.' name}
+//! test     = column [NOT] IN variable
+//!          | column [NOT] IN '(' SELECT column FROM name '.' name WHERE any ')'
+//! ```
+
+pub use super::tokens::{ComparisonOperator, ConditionDialect, Literal, ParseError};
+use super::tokens::{ConditionToken, tokens};
+use crate::common::tables::TableName;
 
 /// Longest predicate in bytes.
 const TEXT_BYTES_MAX: usize = 4096;
 /// Deepest nesting of parentheses and NOT.
 const DEPTH_MAX: usize = 50;
-/// The limits for the digits of a number and of its fraction. DECIMAL holds this much on every server.
-const DIGITS_MAX: usize = 65;
-const DECIMALS_MAX: usize = 30;
 
-/// Why a predicate is not understood, and where.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("at character {at}: {cause}")]
-pub struct ParseError {
-    /// Counted from 1.
-    pub at: usize,
-    pub cause: String,
-}
-
-/// A predicate, not yet tied to a table.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Expr {
-    All(Vec<Expr>),
-    Any(Vec<Expr>),
-    Not(Box<Expr>),
+/// A predicate, not yet tied to a table. `V` is what its columns are compared with.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Expr<V = Literal> {
+    All(Vec<Expr<V>>),
+    Any(Vec<Expr<V>>),
+    Not(Box<Expr<V>>),
     IsNull(String),
-    Compare(String, ComparisonOperator, Literal),
-    In(String, Vec<Literal>),
+    Compare(String, ComparisonOperator, V),
+    In(String, Vec<V>),
 }
 
-/// A comparison, the column on the left.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ComparisonOperator {
-    Equal,
-    NotEqual,
-    Less,
-    LessOrEqual,
-    Greater,
-    GreaterOrEqual,
-}
-
+/// What a column is compared with in the gateway's dialect.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Literal {
-    /// As written: an optional minus, digits, and perhaps a point with digits behind it.
-    Number(String),
-    Text(String),
-    Null,
+pub enum Operand {
+    Literal(Literal),
+    /// A variable with one value.
+    Variable(Vec<String>),
+    /// A variable that is the whole list of an `IN`.
+    List(Vec<String>),
+    Subquery(Box<Subquery>),
 }
 
-impl ComparisonOperator {
-    fn mirrored(self) -> ComparisonOperator {
-        match self {
-            ComparisonOperator::Less => ComparisonOperator::Greater,
-            ComparisonOperator::LessOrEqual => ComparisonOperator::GreaterOrEqual,
-            ComparisonOperator::Greater => ComparisonOperator::Less,
-            ComparisonOperator::GreaterOrEqual => ComparisonOperator::LessOrEqual,
-            ComparisonOperator::Equal | ComparisonOperator::NotEqual => self,
-        }
-    }
-
-    /// As SQL writes it.
-    pub const fn text(self) -> &'static str {
-        match self {
-            ComparisonOperator::Equal => "=",
-            ComparisonOperator::NotEqual => "<>",
-            ComparisonOperator::Less => "<",
-            ComparisonOperator::LessOrEqual => "<=",
-            ComparisonOperator::Greater => ">",
-            ComparisonOperator::GreaterOrEqual => ">=",
-        }
-    }
+/// `SELECT column FROM table WHERE condition`. The condition has no further subquery.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Subquery {
+    pub table: TableName,
+    pub column: String,
+    pub condition: Expr<Operand>,
 }
 
 impl Expr {
-    /// Reads a predicate.
+    /// Reads a transform's predicate.
     ///
     /// # Errors
     /// What is not understood, and where.
     pub fn parse(text: &str) -> Result<Expr, ParseError> {
-        if text.len() > TEXT_BYTES_MAX {
-            let cause = format!("it is longer than {TEXT_BYTES_MAX} bytes");
-            return Err(ParseError { at: 1, cause });
-        }
-        let mut parser = Parser { tokens: tokens(text)?, next: 0, end: text.chars().count() + 1, depth: 0 };
-        let expr = parser.any()?;
-        match parser.peek() {
-            None => Ok(expr),
-            Some(token) => Err(parser.wrong(&format!("unexpected {}", token.shown()))),
+        parse(text, ConditionDialect::Transform)?.substitute(&mut |_, operand| match operand {
+            Operand::Literal(literal) => Ok(vec![literal.clone()]),
+            _ => Err(ParseError { at: 1, cause: "a transform has no variables or subqueries".to_owned() }),
+        })
+    }
+}
+
+/// Reads a predicate.
+///
+/// # Errors
+/// What is not understood, and where.
+pub fn parse(text: &str, dialect: ConditionDialect) -> Result<Expr<Operand>, ParseError> {
+    if text.len() > TEXT_BYTES_MAX {
+        let cause = format!("it is longer than {TEXT_BYTES_MAX} bytes");
+        return Err(ParseError { at: 1, cause });
+    }
+    let (tokens, end) = (tokens(text, dialect)?, text.chars().count() + 1);
+    let allows_subquery = dialect == ConditionDialect::Gateway;
+    let mut parser = Parser { tokens, next: 0, end, depth: 0, allows_subquery };
+    let expr = parser.any()?;
+    match parser.peek() {
+        None => Ok(expr),
+        Some(token) => Err(parser.wrong(&format!("unexpected {}", token.shown()))),
+    }
+}
+
+impl<V> Expr<V> {
+    /// Replaces each value, from left to right, with those that `replace` returns for it and its column. Outside of
+    /// `IN`, it must return exactly one.
+    ///
+    /// # Errors
+    /// The first error of `replace`.
+    pub fn substitute<W, E>(
+        &self,
+        replace: &mut dyn FnMut(&str, &V) -> Result<Vec<W>, E>,
+    ) -> Result<Expr<W>, E> {
+        Ok(match self {
+            Expr::All(list) => {
+                Expr::All(list.iter().map(|one| one.substitute(replace)).collect::<Result<_, E>>()?)
+            }
+            Expr::Any(list) => {
+                Expr::Any(list.iter().map(|one| one.substitute(replace)).collect::<Result<_, E>>()?)
+            }
+            Expr::Not(inner) => Expr::Not(Box::new(inner.substitute(replace)?)),
+            Expr::IsNull(column) => Expr::IsNull(column.clone()),
+            Expr::Compare(column, sign, value) => {
+                let value =
+                    replace(column, value)?.pop().expect("only a list is replaced by several values or none");
+                Expr::Compare(column.clone(), *sign, value)
+            }
+            Expr::In(column, list) => {
+                let mut values = Vec::with_capacity(list.len());
+                for value in list {
+                    values.extend(replace(column, value)?);
+                }
+                Expr::In(column.clone(), values)
+            }
+        })
+    }
+
+    /// Calls `f` with every value, from left to right.
+    pub fn for_each_value<'a>(&'a self, f: &mut dyn FnMut(&'a V)) {
+        match self {
+            Expr::All(list) | Expr::Any(list) => list.iter().for_each(|one| one.for_each_value(f)),
+            Expr::Not(inner) => inner.for_each_value(f),
+            Expr::IsNull(_) => {}
+            Expr::Compare(_, _, value) => f(value),
+            Expr::In(_, list) => list.iter().for_each(f),
         }
     }
 
@@ -113,166 +149,13 @@ impl Expr {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum ConditionToken {
-    /// A bare word: a keyword or a column.
-    Word(String),
-    /// A name in backticks: always a column.
-    Name(String),
-    Literal(Literal),
-    Sign(ComparisonOperator),
-    Open,
-    Close,
-    Comma,
-}
-
-impl ConditionToken {
-    fn shown(&self) -> String {
-        match self {
-            ConditionToken::Word(word) => word.clone(),
-            ConditionToken::Name(name) => format!("`{name}`"),
-            ConditionToken::Literal(Literal::Number(number)) => number.clone(),
-            ConditionToken::Literal(Literal::Text(text)) => format!("'{text}'"),
-            ConditionToken::Literal(Literal::Null) => "NULL".to_owned(),
-            ConditionToken::Sign(sign) => sign.text().to_owned(),
-            ConditionToken::Open => "(".to_owned(),
-            ConditionToken::Close => ")".to_owned(),
-            ConditionToken::Comma => ",".to_owned(),
-        }
-    }
-
-    fn is_word(&self, keyword: &str) -> bool {
-        matches!(self, ConditionToken::Word(word) if word.eq_ignore_ascii_case(keyword))
-    }
-}
-
-/// The tokens, each with the number of its first character.
-fn tokens(text: &str) -> Result<Vec<(usize, ConditionToken)>, ParseError> {
-    let mut lexer = Lexer { chars: text.chars().collect(), at: 0 };
-    let mut tokens = Vec::new();
-    while let Some(&c) = lexer.chars.get(lexer.at) {
-        if c.is_whitespace() {
-            lexer.at += 1;
-            continue;
-        }
-        let start = lexer.at + 1;
-        tokens.push((start, lexer.token(c)?));
-    }
-    Ok(tokens)
-}
-
-struct Lexer {
-    chars: Vec<char>,
-    at: usize,
-}
-
-impl Lexer {
-    fn error(&self, cause: impl Into<String>) -> ParseError {
-        ParseError { at: self.at + 1, cause: cause.into() }
-    }
-
-    fn follows(&self, ahead: usize) -> char {
-        self.chars.get(self.at + ahead).copied().unwrap_or('\0')
-    }
-
-    fn token(&mut self, c: char) -> Result<ConditionToken, ParseError> {
-        let (token, len) = match (c, self.follows(1)) {
-            ('(', _) => (ConditionToken::Open, 1),
-            (')', _) => (ConditionToken::Close, 1),
-            (',', _) => (ConditionToken::Comma, 1),
-            ('=', _) => (ConditionToken::Sign(ComparisonOperator::Equal), 1),
-            ('<', '=') if self.follows(2) == '>' => return Err(self.error("<=> is not supported")),
-            ('<', '=') => (ConditionToken::Sign(ComparisonOperator::LessOrEqual), 2),
-            ('<', '>') | ('!', '=') => (ConditionToken::Sign(ComparisonOperator::NotEqual), 2),
-            ('<', _) => (ConditionToken::Sign(ComparisonOperator::Less), 1),
-            ('>', '=') => (ConditionToken::Sign(ComparisonOperator::GreaterOrEqual), 2),
-            ('>', _) => (ConditionToken::Sign(ComparisonOperator::Greater), 1),
-            ('\'', _) => return self.quoted('\'').map(|text| ConditionToken::Literal(Literal::Text(text))),
-            ('`', _) => return self.quoted('`').map(ConditionToken::Name),
-            ('-', next) if next.is_ascii_digit() => return self.number(),
-            _ if c.is_ascii_digit() => return self.number(),
-            _ if is_word(c) => return Ok(self.word()),
-            ('"', _) => return Err(self.error("write strings in single quotes")),
-            _ => return Err(self.error(format!("{c:?} is not supported"))),
-        };
-        self.at += len;
-        Ok(token)
-    }
-
-    fn quoted(&mut self, quote: char) -> Result<String, ParseError> {
-        let start = self.at;
-        let mut text = String::new();
-        self.at += 1;
-        while let Some(&c) = self.chars.get(self.at) {
-            match c {
-                _ if c == quote && self.follows(1) == quote => self.at += 1,
-                _ if c == quote => {
-                    self.at += 1;
-                    return Ok(text);
-                }
-                '\\' if quote == '\'' => return Err(self.error("a backslash in a string is not supported")),
-                _ => {}
-            }
-            text.push(c);
-            self.at += 1;
-        }
-        self.at = start;
-        Err(self.error("the quote is not closed"))
-    }
-
-    fn number(&mut self) -> Result<ConditionToken, ParseError> {
-        let start = self.at;
-        let mut text = String::new();
-        if self.follows(0) == '-' {
-            text.push('-');
-            self.at += 1;
-        }
-        let mut decimals = None;
-        loop {
-            match self.follows(0) {
-                digit if digit.is_ascii_digit() => decimals = decimals.map(|count: usize| count + 1),
-                '.' if decimals.is_none() && self.follows(1).is_ascii_digit() => decimals = Some(0),
-                _ => break,
-            }
-            text.push(self.follows(0));
-            self.at += 1;
-        }
-        if is_word(self.follows(0)) || self.follows(0) == '.' {
-            return Err(self.error("a number may contain only digits and one decimal point"));
-        }
-        let digits = text.bytes().filter(u8::is_ascii_digit).count();
-        if digits > DIGITS_MAX || decimals > Some(DECIMALS_MAX) {
-            self.at = start;
-            let cause = format!(
-                "a number may have at most {DIGITS_MAX} digits, and at most {DECIMALS_MAX} after the \
-                     decimal point"
-            );
-            return Err(self.error(cause));
-        }
-        Ok(ConditionToken::Literal(Literal::Number(text)))
-    }
-
-    fn word(&mut self) -> ConditionToken {
-        let rest = &self.chars[self.at..];
-        let word: String = rest.iter().take_while(|c| is_word(**c)).collect();
-        self.at += word.chars().count();
-        match word.eq_ignore_ascii_case("NULL") {
-            true => ConditionToken::Literal(Literal::Null),
-            false => ConditionToken::Word(word),
-        }
-    }
-}
-
-fn is_word(c: char) -> bool {
-    c.is_alphanumeric() || c == '_' || c == '$'
-}
-
 struct Parser {
     tokens: Vec<(usize, ConditionToken)>,
     next: usize,
     /// The position after the last character.
     end: usize,
     depth: usize,
+    allows_subquery: bool,
 }
 
 impl Parser {
@@ -299,7 +182,7 @@ impl Parser {
         Ok(())
     }
 
-    fn any(&mut self) -> Result<Expr, ParseError> {
+    fn any(&mut self) -> Result<Expr<Operand>, ParseError> {
         let mut list = vec![self.all()?];
         while self.take_word("OR") {
             list.push(self.all()?);
@@ -307,7 +190,7 @@ impl Parser {
         Ok(if list.len() == 1 { list.remove(0) } else { Expr::Any(list) })
     }
 
-    fn all(&mut self) -> Result<Expr, ParseError> {
+    fn all(&mut self) -> Result<Expr<Operand>, ParseError> {
         let mut list = vec![self.not()?];
         while self.take_word("AND") {
             list.push(self.not()?);
@@ -315,7 +198,7 @@ impl Parser {
         Ok(if list.len() == 1 { list.remove(0) } else { Expr::All(list) })
     }
 
-    fn not(&mut self) -> Result<Expr, ParseError> {
+    fn not(&mut self) -> Result<Expr<Operand>, ParseError> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
             return Err(self.wrong(&format!("it is nested more than {DEPTH_MAX} levels deep")));
@@ -334,9 +217,9 @@ impl Parser {
         Ok(expr)
     }
 
-    fn test(&mut self) -> Result<Expr, ParseError> {
-        if let Some(ConditionToken::Literal(literal)) = self.peek().cloned() {
-            self.next += 1;
+    fn test(&mut self) -> Result<Expr<Operand>, ParseError> {
+        if matches!(self.peek(), Some(ConditionToken::Literal(_) | ConditionToken::Variable(_))) {
+            let literal = self.literal()?;
             let sign = self.sign()?;
             return Ok(Expr::Compare(self.column()?, sign.mirrored(), literal));
         }
@@ -380,17 +263,44 @@ impl Parser {
         Ok(name)
     }
 
-    fn literal(&mut self) -> Result<Literal, ParseError> {
-        let Some(ConditionToken::Literal(literal)) = self.peek() else {
-            return Err(self.wrong("a number, a string in single quotes or NULL is missing"));
+    fn literal(&mut self) -> Result<Operand, ParseError> {
+        let operand = match self.peek() {
+            Some(ConditionToken::Literal(literal)) => Operand::Literal(literal.clone()),
+            Some(ConditionToken::Variable(path)) => Operand::Variable(path.clone()),
+            _ => return Err(self.wrong("a number, a string in single quotes or NULL is missing")),
         };
-        let literal = literal.clone();
         self.next += 1;
-        Ok(literal)
+        Ok(operand)
     }
 
-    fn list(&mut self) -> Result<Vec<Literal>, ParseError> {
+    fn expect_word(&mut self, keyword: &str) -> Result<(), ParseError> {
+        if self.take_word(keyword) { Ok(()) } else { Err(self.wrong(&format!("{keyword} is missing"))) }
+    }
+
+    /// Reads what follows `SELECT`, including the closing parenthesis.
+    fn subquery(&mut self) -> Result<Subquery, ParseError> {
+        let column = self.column()?;
+        self.expect_word("FROM")?;
+        let schema = self.column()?;
+        self.expect(&ConditionToken::Dot).map_err(|_| self.wrong("write the table as schema.table"))?;
+        let table = TableName::new(schema, self.column()?);
+        self.expect_word("WHERE")?;
+        self.allows_subquery = false;
+        let condition = self.any()?;
+        self.allows_subquery = true;
+        self.expect(&ConditionToken::Close)?;
+        Ok(Subquery { table, column, condition })
+    }
+
+    fn list(&mut self) -> Result<Vec<Operand>, ParseError> {
+        if let Some(ConditionToken::Variable(path)) = self.peek().cloned() {
+            self.next += 1;
+            return Ok(vec![Operand::List(path)]);
+        }
         self.expect(&ConditionToken::Open)?;
+        if self.allows_subquery && self.take_word("SELECT") {
+            return Ok(vec![Operand::Subquery(Box::new(self.subquery()?))]);
+        }
         let mut list = vec![self.literal()?];
         while self.peek() == Some(&ConditionToken::Comma) {
             self.next += 1;
@@ -401,81 +311,10 @@ impl Parser {
     }
 }
 
-fn negated(not: bool, expr: Expr) -> Expr {
+fn negated(not: bool, expr: Expr<Operand>) -> Expr<Operand> {
     if not { Expr::Not(Box::new(expr)) } else { expr }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn number(text: &str) -> Literal {
-        Literal::Number(text.into())
-    }
-
-    fn equal(column: &str, literal: Literal) -> Expr {
-        Expr::Compare(column.into(), ComparisonOperator::Equal, literal)
-    }
-
-    #[test]
-    fn not_binds_stronger_than_and_and_and_than_or() {
-        let (a, b, c) = (equal("a", number("1")), equal("b", number("-2.50")), Expr::IsNull("c".into()));
-        assert_eq!(
-            Expr::parse("NOT a = 1 and b=-2.50 or c IS NULL"),
-            Ok(Expr::Any(vec![Expr::All(vec![Expr::Not(Box::new(a.clone())), b.clone()]), c.clone()]))
-        );
-        assert_eq!(
-            Expr::parse("(1 = a OR `c` is null) AND NOT (b = -2.50)"),
-            Ok(Expr::All(vec![Expr::Any(vec![a, c]), Expr::Not(Box::new(b))]))
-        );
-    }
-
-    #[test]
-    fn texts_lists_and_mirrored_comparisons_are_read() {
-        let list = vec![Literal::Text("it's".into()), Literal::Null, number("7")];
-        assert_eq!(
-            Expr::parse("`odd``name` NOT IN ('it''s', NULL, 7)"),
-            Ok(Expr::Not(Box::new(Expr::In("odd`name".into(), list))))
-        );
-        assert_eq!(
-            Expr::parse("5 <= n"),
-            Ok(Expr::Compare("n".into(), ComparisonOperator::GreaterOrEqual, number("5")))
-        );
-        assert_eq!(
-            Expr::parse("n != 5"),
-            Ok(Expr::Compare("n".into(), ComparisonOperator::NotEqual, number("5")))
-        );
-        assert_eq!(Expr::parse("región IS NOT NULL"), Ok(Expr::Not(Box::new(Expr::IsNull("región".into())))));
-    }
-
-    #[test]
-    fn what_is_not_understood_is_told_with_its_place() {
-        let table = [
-            ("", 1, "a column name is missing"),
-            ("a =", 4, "a number, a string in single quotes or NULL is missing"),
-            ("a = b", 5, "a number, a string in single quotes or NULL is missing"),
-            ("a = \"x\"", 5, "write strings in single quotes"),
-            ("a = 'x", 5, "the quote is not closed"),
-            ("a = 'x\\y'", 7, "a backslash in a string is not supported"),
-            ("a LIKE 'x'", 3, "a comparison (=, <>, <, <=, >, >=), IN or IS is missing"),
-            ("a = 1 b", 7, "unexpected b"),
-            ("a <=> 1", 3, "<=> is not supported"),
-            ("a = 1e5", 6, "a number may contain only digits and one decimal point"),
-            ("(a = 1", 7, ") is missing"),
-            ("a IN ()", 7, "a number, a string in single quotes or NULL is missing"),
-            ("LOWER(a) = 'x'", 6, "a comparison (=, <>, <, <=, >, >=), IN or IS is missing"),
-            ("a = 1; DROP", 6, "';' is not supported"),
-        ];
-        for (text, at, cause) in table {
-            assert_eq!(Expr::parse(text), Err(ParseError { at, cause: cause.into() }), "{text}");
-        }
-    }
-
-    #[test]
-    fn nesting_and_length_are_bounded() {
-        assert!(Expr::parse(&format!("{}a = 1{}", "(".repeat(40), ")".repeat(40))).is_ok());
-        assert!(Expr::parse(&format!("{}a = 1{}", "(".repeat(1000), ")".repeat(1000))).is_err());
-        assert!(Expr::parse(&format!("a IN ({}1)", "1,".repeat(5000))).is_err());
-        assert!(Expr::parse(&format!("a = {}", "1".repeat(66))).is_err());
-    }
-}
+#[path = "parse_tests.rs"]
+mod tests;
