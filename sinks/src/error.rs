@@ -5,6 +5,7 @@ use std::time::Duration;
 
 pub use weft_actors::ports::sink::SinkError;
 
+use crate::options::SinkOptions;
 use crate::url::{SinkKind, SinkUrl};
 
 /// An error quotes at most this many characters from the broker.
@@ -25,6 +26,10 @@ impl Broker {
             SinkKind::Webhook => "the webhook",
             SinkKind::Redis => "Redis",
         };
+        Broker::named(kind, url)
+    }
+
+    pub fn named(kind: &str, url: &SinkUrl) -> Broker {
         let mut broker = Broker { name: format!("{kind} at {}", url.address()), secrets: Vec::new() };
         broker.hide(url.password.as_deref().unwrap_or_default());
         broker
@@ -81,6 +86,21 @@ impl Broker {
             "rejected the login ({}): check the sink's user and password",
             self.quote(cause)
         ))
+    }
+
+    /// Refuses to send the URL's password to another machine without TLS, unless the sink allows that.
+    pub fn require_safe_password(&self, url: &SinkUrl, options: &SinkOptions) -> Result<(), SinkError> {
+        if !url.exposes_password(options) {
+            return Ok(());
+        }
+        Err(self.stopped(
+            "would get a password over the network without TLS: use a URL with TLS, or set allow_plaintext = true \
+             for the sink",
+        ))
+    }
+
+    pub fn tls_failed(&self, cause: impl Display, advice: &str) -> SinkError {
+        self.stopped(format!("could not establish a TLS connection ({}): {advice}", self.quote(cause)))
     }
 
     pub fn refused(&self, index: Option<usize>, what: impl Display) -> SinkError {

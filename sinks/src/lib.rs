@@ -5,29 +5,34 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
+//! | `options` | The settings of a sink. |
 //! | `url` | Parses a sink's URL. |
 //! | `error` | Builds error messages without passwords. |
+//! | `tls` | Trusted authorities and client certificates. |
+//! | `proxy` | Tunnels through an HTTP proxy. |
 //! | `socket` | Opens TCP and TLS connections for all sinks. |
 //! | `http` | The HTTP client, which the webhooks of alerts and conflict rules also use. |
-//! | `kafka/` | An idempotent producer, with transactions for exactly-once delivery. |
+//! | `kafka/` | An idempotent producer, with transactions for exactly-once delivery, and the schema registry. |
 //! | `rabbitmq/` | Persistent messages with publisher confirms. |
 //! | `webhook` | One POST request for each batch. |
-//! | `redis` | One script for each batch, which appends to streams and stores the progress. |
+//! | `redis/` | One script for each batch, which appends to streams and stores the progress. |
 //! | `testing/` | Brokers for tests, behind the feature of that name. |
 
 mod error;
 mod http;
 #[cfg(feature = "kafka")]
 mod kafka;
+mod options;
+mod proxy;
 mod rabbitmq;
 mod redis;
 mod socket;
 #[cfg(feature = "testing")]
 pub mod testing;
+mod tls;
 mod url;
 mod webhook;
 
-use std::fmt;
 use std::time::Duration;
 
 pub use weft_actors::ports::sink::Publisher;
@@ -35,42 +40,13 @@ pub use weft_core::outputs::feed::outbox::QueueMessage as Message;
 
 pub use error::SinkError;
 pub use http::{http_client, webhook_client};
+pub use options::{ClientIdentity, RegistryOptions, SaslMechanism, SinkOptions, TopicLayout};
+pub use proxy::check_proxy_url;
 pub use url::SinkKind;
 use url::SinkUrl;
 
 /// How long [`connect`] and its publishers wait for a broker that does not answer.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Where the messages of one feed go.
-#[derive(Clone, PartialEq, Eq)]
-pub struct SinkOptions {
-    /// `kafka://[user:password@]h1:9092,h2:9092`, `amqp(s)://…`, `http(s)://…` or `redis(s)://…`, with its
-    /// variables resolved. It is never printed.
-    pub url: String,
-    /// Replaces the url's password. A webhook without a user in its url gets it as a bearer token.
-    pub password: Option<String>,
-    /// A certificate authority as PEM, which is trusted in addition to the public ones (`amqps`, `https`,
-    /// `rediss`).
-    pub ca: Option<Vec<u8>>,
-    /// RabbitMQ's exchange. If it is empty, the default exchange is used, where the routing key names a
-    /// queue.
-    pub exchange: String,
-    /// This applies only to Kafka. Redis always delivers exactly once.
-    pub exactly_once: bool,
-    pub cluster: String,
-    pub feed: String,
-}
-
-impl fmt::Debug for SinkOptions {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SinkOptions")
-            .field("exchange", &self.exchange)
-            .field("exactly_once", &self.exactly_once)
-            .field("cluster", &self.cluster)
-            .field("feed", &self.feed)
-            .finish_non_exhaustive()
-    }
-}
 
 /// Connects to the sink. A webhook gets no request before its first batch.
 ///
@@ -98,6 +74,7 @@ pub async fn connect_with_timeout(
     let mut url =
         SinkUrl::parse(&options.url).map_err(|why| SinkError::Stopped(format!("the sink's url {why}")))?;
     url.password = options.password.clone().or(url.password);
+    error::Broker::at(&url).require_safe_password(&url, options)?;
     Ok(match url.kind {
         #[cfg(feature = "kafka")]
         SinkKind::Kafka => Box::new(kafka::KafkaPublisher::connect(url, options, epoch, timeout).await?),

@@ -5,16 +5,29 @@ use std::error::Error;
 use std::io;
 use std::net::Shutdown;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
-use tokio::io::{AsyncRead, AsyncWrite};
+use rustls::AlertDescription as Alert;
+use rustls::pki_types::ServerName;
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use crate::error::{Broker, SinkError};
+use crate::options::SinkOptions;
 use crate::url::SinkUrl;
+use crate::{proxy, tls};
+
+/// How long a new TLS connection waits for the server to reject it, in addition to the network's delay.
+const REJECTION_WITHIN: Duration = Duration::from_millis(100);
+
+pub(crate) const TRUST_THE_SERVER: &str = "set the sink's `ca` to the authority that issued the server's certificate, \
+                                           and use a host name that the certificate contains";
+pub(crate) const SHOW_A_CERTIFICATE: &str =
+    "set the sink's `cert` and `key` to a client certificate that the server trusts";
+pub(crate) const CHECK_THE_PORT: &str =
+    "check that this port uses TLS, and set the sink's `cert` and `key` if it requires a client certificate";
 
 /// A connection, with or without TLS.
 pub(crate) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -32,50 +45,36 @@ impl Drop for ShutdownOnDrop {
     }
 }
 
-/// Connects to the URL's host. The caller must apply a timeout.
+/// Connects to the URL's first host, through the sink's proxy if it has one. The caller must apply a timeout.
 pub(crate) async fn open(
     url: &SinkUrl,
-    ca: Option<&[u8]>,
+    options: &SinkOptions,
     broker: &Broker,
 ) -> Result<(Box<dyn Socket>, ShutdownOnDrop), SinkError> {
-    let tls = url.tls.then(|| private_cas(ca, broker)).transpose()?.map(tls_config);
+    let tls = url.tls.then(|| tls::config(options, broker)).transpose()?;
     let (host, port) = &url.hosts[0];
-    let host = host.trim_matches(['[', ']']);
+    let bare_host = host.trim_matches(['[', ']']);
+    let plain = match proxy::of_sink(options)? {
+        Some(proxy) => proxy::tunnel(&proxy, &format!("{host}:{port}")).await?,
+        None => TcpStream::connect((bare_host, *port)).await.map_err(|error| broker.lost(error))?,
+    };
     let opening = async {
-        let plain = TcpStream::connect((host, *port)).await?.into_std()?;
+        let plain = plain.into_std()?;
         plain.set_nodelay(true)?;
         let hangup = ShutdownOnDrop(plain.try_clone()?);
         let plain = TcpStream::from_std(plain)?;
         let Some(tls) = tls else { return Ok((Box::new(plain) as Box<dyn Socket>, hangup)) };
-        let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        Ok((Box::new(TlsConnector::from(Arc::new(tls)).connect(name, plain).await?) as _, hangup))
+        let name = ServerName::try_from(bare_host.to_owned()).map_err(io::Error::other)?;
+        let began = Instant::now();
+        let mut secure = BufReader::new(TlsConnector::from(Arc::new(tls)).connect(name, plain).await?);
+        // In TLS 1.3, a server rejects the client's certificate only after the handshake. The drivers would report that as
+        // a lost connection.
+        if let Ok(Err(error)) = timeout(began.elapsed() * 2 + REJECTION_WITHIN, secure.fill_buf()).await {
+            return Err(error);
+        }
+        Ok((Box::new(secure) as _, hangup))
     };
     opening.await.map_err(|error: io::Error| failure(&error, broker))
-}
-
-/// The authorities in a sink's PEM `ca`.
-pub(crate) fn private_cas(ca: Option<&[u8]>, broker: &Broker) -> Result<RootCertStore, SinkError> {
-    let mut roots = RootCertStore::empty();
-    if let Some(ca) = ca {
-        let certificates = CertificateDer::pem_slice_iter(ca).collect::<Result<Vec<_>, _>>();
-        let (added, unreadable) = roots.add_parsable_certificates(certificates.unwrap_or_default());
-        if added == 0 || unreadable > 0 {
-            return Err(
-                broker.stopped("cannot be verified: the sink's `ca` must contain certificates in PEM format")
-            );
-        }
-    }
-    Ok(roots)
-}
-
-/// Trusts the public authorities in addition to `roots`.
-pub(crate) fn tls_config(mut roots: RootCertStore) -> ClientConfig {
-    roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
-    ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-        .with_safe_default_protocol_versions()
-        .expect("ring has the usual versions")
-        .with_root_certificates(roots)
-        .with_no_client_auth()
 }
 
 /// Translates a connection error. A TLS error stops the sink, because retrying does not fix it.
@@ -90,12 +89,17 @@ pub(crate) fn failure(error: &(dyn Error + 'static), broker: &Broker) -> SinkErr
         }
     }
     let advice = match cause.downcast_ref::<rustls::Error>() {
-        Some(rustls::Error::InvalidCertificate(_)) => {
-            "set the sink's `ca` to the authority that issued the server's certificate, and use a host name \
-             that the certificate contains"
-        }
-        Some(_) => "check that this port uses TLS and does not require a client certificate",
+        Some(rustls::Error::InvalidCertificate(_)) => TRUST_THE_SERVER,
+        Some(rustls::Error::AlertReceived(
+            Alert::CertificateRequired
+            | Alert::BadCertificate
+            | Alert::UnknownCA
+            | Alert::CertificateUnknown
+            | Alert::CertificateExpired
+            | Alert::UnsupportedCertificate,
+        )) => SHOW_A_CERTIFICATE,
+        Some(_) => CHECK_THE_PORT,
         None => return broker.lost(cause),
     };
-    broker.stopped(format!("could not establish a TLS connection ({}): {advice}", broker.quote(cause)))
+    broker.tls_failed(cause, advice)
 }

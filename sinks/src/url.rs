@@ -1,10 +1,17 @@
 //! Parses and validates a sink's URL. Errors never quote it, because what looks like its host may be part of
 //! a password.
 
+use std::net::IpAddr;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use percent_encoding::percent_decode_str;
 use reqwest::Url;
 
-const SCHEMES: &str = "must begin with kafka://, amqp://, amqps://, http://, https://, redis:// or rediss://";
+use crate::options::SinkOptions;
+
+const SCHEMES: &str = "must begin with kafka://, kafkas://, amqp://, amqps://, http://, https://, redis://, rediss://, \
+                       redis+sentinel:// or rediss+sentinel://";
 const ESCAPES: &str = "in a user name or password, write / as %2F, ? as %3F, # as %23 and % as %25";
 
 /// The kind of sink that a URL names.
@@ -33,18 +40,22 @@ pub(crate) struct SinkUrl {
     pub tls: bool,
     pub user: Option<String>,
     pub password: Option<String>,
-    /// The hosts and ports. Only Kafka may have several. An IPv6 address keeps its brackets.
+    /// The hosts and ports. Only Kafka and Redis Sentinel may have several. An IPv6 address keeps its brackets.
     pub hosts: Vec<(String, u16)>,
     /// A webhook's path and query as written; RabbitMQ's virtual host; the number of Redis's database. May be empty.
     pub path: String,
+    /// If the hosts are Redis Sentinels, the name under which they know the primary.
+    pub sentinel: Option<String>,
 }
 
 impl SinkUrl {
     pub fn parse(text: &str) -> Result<SinkUrl, String> {
         let (scheme, rest) = text.split_once("://").ok_or(SCHEMES)?;
-        let (kind, tls, port) = match scheme.to_ascii_lowercase().as_str() {
+        let scheme = scheme.to_ascii_lowercase();
+        let (kind, tls, port) = match scheme.as_str() {
             "kafka" if cfg!(feature = "kafka") => (SinkKind::Kafka, false, 9092),
-            "kafka" => {
+            "kafkas" if cfg!(feature = "kafka") => (SinkKind::Kafka, true, 9092),
+            "kafka" | "kafkas" => {
                 return Err("is a Kafka URL, but this build of Weft does not support Kafka: build it with \
                      the feature `kafka`"
                     .into());
@@ -55,6 +66,8 @@ impl SinkUrl {
             "https" => (SinkKind::Webhook, true, 443),
             "redis" => (SinkKind::Redis, false, 6379),
             "rediss" => (SinkKind::Redis, true, 6379),
+            "redis+sentinel" => (SinkKind::Redis, false, 26379),
+            "rediss+sentinel" => (SinkKind::Redis, true, 26379),
             _ => return Err(SCHEMES.into()),
         };
         if rest.chars().any(|c| c.is_whitespace() || c.is_control()) {
@@ -68,14 +81,47 @@ impl SinkUrl {
         let (login, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
         let (user, password) = login.split_once(':').unwrap_or((login, ""));
         let hosts = hosts.split(',').map(|host| host_and_port(host, port)).collect::<Result<Vec<_>, _>>()?;
-        if hosts.len() > 1 && kind != SinkKind::Kafka {
-            return Err("lists several hosts, which is allowed only for Kafka".into());
+        let (sentinel, path) = if scheme.ends_with("+sentinel") { primary_name(path)? } else { (None, path) };
+        if hosts.len() > 1 && kind != SinkKind::Kafka && sentinel.is_none() {
+            return Err("lists several hosts, which is allowed only for Kafka and Redis Sentinel".into());
         }
         let (user, password) = (decoded(user)?, decoded(password)?);
         if kind == SinkKind::Kafka && user.is_none() && password.is_some() {
             return Err("has a password but no user".into());
         }
-        Ok(SinkUrl { kind, tls, user, password, hosts, path: checked_path(kind, path)? })
+        Ok(SinkUrl { kind, tls, user, password, hosts, path: checked_path(kind, path)?, sentinel })
+    }
+
+    /// Whether the password would go to another machine without TLS, although the sink does not allow that.
+    pub fn exposes_password(&self, options: &SinkOptions) -> bool {
+        // The brokers of Kafka are never reached through the proxy.
+        let proxy = options.proxy.as_deref().filter(|_| self.kind != SinkKind::Kafka);
+        let is_proxy_local =
+            proxy.is_none_or(|proxy| SinkUrl::parse(proxy).is_ok_and(|proxy| proxy.is_local()));
+        let is_safe = self.tls || options.allow_plaintext || (self.is_local() && is_proxy_local);
+        self.password.is_some() && !is_safe
+    }
+
+    fn is_local(&self) -> bool {
+        self.hosts.iter().all(|(host, _)| {
+            let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+            host == "localhost" || address.is_ok_and(|address| address.to_canonical().is_loopback())
+        })
+    }
+
+    /// The scheme and the credentials for an HTTP request. Sources: RFC 7617, RFC 6750.
+    pub fn authorization(&self) -> Option<(&'static str, String)> {
+        match (&self.user, self.password.as_deref()) {
+            (Some(user), password) => {
+                Some(("Basic", STANDARD.encode(format!("{user}:{}", password.unwrap_or("")))))
+            }
+            (None, token) => Some(("Bearer", token?.to_owned())),
+        }
+    }
+
+    /// The URL of a webhook without its user and password. Its path and query may still be secret.
+    pub fn http_target(&self) -> String {
+        format!("{}://{}{}", if self.tls { "https" } else { "http" }, self.address(), self.path)
     }
 
     /// `host:port`, several with commas between.
@@ -96,6 +142,14 @@ fn host_and_port(text: &str, usual_port: u16) -> Result<(String, u16), String> {
         .and_then(Url::host_str)
         .ok_or("has no host, or its host is not a valid name or address")?;
     Ok((host.to_owned(), port))
+}
+
+/// Splits `/NAME/DATABASE` into the name of a Redis primary and the rest.
+fn primary_name(path: &str) -> Result<(Option<String>, &str), String> {
+    let path = path.strip_prefix('/').unwrap_or(path);
+    let (name, rest) = path.split_at(path.find(['/', '?']).unwrap_or(path.len()));
+    let name = decoded(name)?.ok_or("must name the primary, as in redis+sentinel://HOST,HOST/NAME")?;
+    Ok((Some(name), rest))
 }
 
 fn checked_path(kind: SinkKind, path: &str) -> Result<String, String> {
@@ -137,6 +191,7 @@ mod tests {
             ("amqps://mq/%2Fshop", SinkKind::RabbitMq, true, "mq:5671", "/shop"),
             ("http://[::1]/in?a=b", SinkKind::Webhook, false, "[::1]:80", "/in?a=b"),
             ("HTTPS://hook/a@b", SinkKind::Webhook, true, "hook:443", "/a@b"),
+            ("redis+sentinel://a,b:1/shop/2", SinkKind::Redis, false, "a:26379,b:1", "2"),
             ("redis://cache/", SinkKind::Redis, false, "cache:6379", ""),
             ("rediss://[::1]:7000/3", SinkKind::Redis, true, "[::1]:7000", "3"),
         ] {
@@ -166,6 +221,20 @@ mod tests {
     }
 
     #[test]
+    fn a_password_goes_to_another_machine_only_with_tls_or_by_permission() {
+        let is_sent = |text: &str, options: &SinkOptions| !parsed(text).exposes_password(options);
+        let usual = SinkOptions::default();
+        for text in ["rediss://:p@cache", "redis://cache", "redis://:p@localhost", "amqp://u:p@[::1]"] {
+            assert!(is_sent(text, &usual), "{text}");
+        }
+        for text in ["redis://:p@cache", "http://u:p@10.0.0.1", "redis+sentinel://:p@127.0.0.1,b/shop"] {
+            assert!(!is_sent(text, &usual), "{text}");
+            assert!(is_sent(text, &SinkOptions { allow_plaintext: true, ..usual.clone() }), "{text}");
+        }
+        assert!(!is_sent("redis://:p@localhost", &SinkOptions { proxy: Some("http://p".into()), ..usual }));
+    }
+
+    #[test]
     fn a_wrong_url_is_refused_and_not_quoted() {
         for text in [
             "sesame",
@@ -176,6 +245,7 @@ mod tests {
             "redis://u:sesame@h:0",
             "redis://u:sesame@h/first",
             "redis://u:sesame@a,b",
+            "redis+sentinel://u:sesame@a,b",
             "redis://u:sesame%ff@h",
             "amqp://u:12/sesame@h",
             "amqp://u:sesame@h/a/b",

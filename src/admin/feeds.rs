@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout_at};
 use weft_core::common::tables::TableFilter;
 use weft_core::outputs::feed::envelope::error_line;
 use weft_core::outputs::feed::error::FeedError;
+use weft_core::outputs::feed::format::FeedFormat;
 use weft_core::outputs::feed::position::FeedStart;
 
 use super::access::{Caller, Denied, of_request};
@@ -49,6 +50,8 @@ pub struct FeedRequest {
     /// A position of another site is accepted. Nodes of release e7a59f37 do not send the field.
     #[serde(default)]
     pub failover: bool,
+    #[serde(default, skip_serializing_if = "FeedFormat::is_default")]
+    pub format: FeedFormat,
     pub who: String,
     pub address: String,
 }
@@ -110,6 +113,7 @@ pub(super) struct ChangesQuery {
     limit: Option<std::num::NonZeroU64>,
     wait: Option<String>,
     failover: Option<bool>,
+    format: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -177,7 +181,7 @@ pub(super) async fn changes(
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
     let (caller, feed) = (admit(&request, &name)?, name.into_inner());
-    let ChangesQuery { after, tables, limit, wait, failover } = input::query(&request)?;
+    let ChangesQuery { after, tables, limit, wait, failover, format } = input::query(&request)?;
     let asked = FeedRequest {
         feed: feed.clone(),
         after: after.as_deref().map(start).transpose()?.unwrap_or_default(),
@@ -185,6 +189,7 @@ pub(super) async fn changes(
         limit: limit.map(u64::from),
         wait: wait.as_deref().map(time_to_wait).transpose()?,
         failover: failover.unwrap_or_default(),
+        format: format.as_deref().map(format_of_lines).transpose()?.unwrap_or_default(),
         who: caller.who().to_owned(),
         address: request.peer_addr().map(|address| address.to_string()).unwrap_or_default(),
     };
@@ -221,6 +226,13 @@ fn while_admitted(
 
 fn start(text: &str) -> Result<FeedStart, Refusal> {
     text.parse().map_err(|error| Refusal::bad(format!("{error}")))
+}
+
+fn format_of_lines(text: &str) -> Result<FeedFormat, Refusal> {
+    let format = serde_json::from_value(text.into()).ok().filter(|format| *format != FeedFormat::Avro);
+    format.ok_or_else(|| {
+        Refusal::bad(format!("the query parameter \"format\" is {text:?}; use debezium, canal or maxwell"))
+    })
 }
 
 fn narrowed(text: &str) -> Result<TableFilter, Refusal> {

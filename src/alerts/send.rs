@@ -8,8 +8,9 @@ use lettre::address::{Address, Envelope};
 use lettre::message::header::ContentType;
 use lettre::transport::smtp::authentication::Credentials;
 use lettre::transport::smtp::client::{Certificate, Tls, TlsParameters};
+use lettre::transport::smtp::extension::ClientId;
 use lettre::{Message, SmtpTransport, Transport};
-use reqwest::{Client, Url};
+use reqwest::{Client, Proxy, Url};
 use rustls::RootCertStore;
 use tokio::sync::oneshot;
 use weft_sinks::webhook_client;
@@ -52,7 +53,14 @@ impl AlertSender {
         let authorities: Vec<Vec<u8>> = authorities.iter().map(|one| one.to_vec()).collect();
         let private_cas =
             receivers.ca.as_ref().map_or_else(|| Ok(RootCertStore::empty()), pem::authorities)?;
-        let http = webhook_client(private_cas).timeout(ANSWER_MAX);
+        let mut http = webhook_client(private_cas).timeout(ANSWER_MAX);
+        if let Some(url) = &receivers.proxy {
+            let invalid = |_| ConfigProblem::WrongType {
+                key: "alerts.proxy".to_owned(),
+                cause: "it is not a URL".to_owned(),
+            };
+            http = http.proxy(Proxy::all(url.reveal().as_str()).map_err(invalid)?);
+        }
         let smtp = receivers.email.as_ref().map(|relay| transport(relay, &receivers, authorities));
         Ok(Some(AlertSender { smtp: smtp.transpose()?, http: http.build().map_err(unfit)?, receivers }))
     }
@@ -147,10 +155,21 @@ fn transport(
     };
     let mut smtp =
         SmtpTransport::builder_dangerous(&relay.host).port(relay.port).tls(tls).timeout(Some(ANSWER_MAX));
+    if let Some(name) = host_name() {
+        smtp = smtp.hello_name(ClientId::Domain(name));
+    }
     if let Some((user, password)) = &receivers.login {
         smtp = smtp.credentials(Credentials::new(user.clone(), password.reveal().clone()));
     }
     Ok(smtp.build())
+}
+
+/// The name with which this machine greets a relay. Some relays refuse the default, which is `[127.0.0.1]`.
+fn host_name() -> Option<String> {
+    let system = rustix::system::uname();
+    let name =
+        system.nodename().to_str().ok()?.replace(|c: char| !c.is_ascii_alphanumeric() && c != '.', "-");
+    Some(name).filter(|name| !name.is_empty())
 }
 
 /// Returns the milliseconds since 1970.
@@ -256,5 +275,6 @@ mod tests {
         };
         let (sent, heard) = tokio::join!(alert_sender.send(&to, &message), with);
         assert!(sent.is_ok() && heard.contains("AUTH PLAIN AHUAcA=="), "{sent:?} {heard}");
+        assert!(heard.starts_with(&format!("EHLO {}\r\n", host_name().expect("a name"))), "{heard}");
     }
 }

@@ -57,6 +57,7 @@ async fn read(args: &ReadFeedArgs) -> Result<u8, Failure> {
         ("tables", &args.tables),
         ("limit", &limit),
         ("wait", &args.wait),
+        ("format", &args.format),
         ("failover", &args.failover.then(|| "true".to_owned())),
     ];
     let request = client.get(&format!("/v1/feeds/{}/changes", args.feed)).query(&query).timeout(FOR_EVER);

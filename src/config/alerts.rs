@@ -9,6 +9,7 @@ use reqwest::Url;
 use super::error::ConfigProblem;
 use super::raw::alerts::{AlertFormat, RawAlerts, RawEmail};
 use super::security::{SecurityFile, path_template, resolve};
+use super::sink::{check_proxy, resolved_url, url_template};
 use super::template::{Lookup, Secret, Template};
 
 /// `[alerts]` before variables are resolved.
@@ -19,6 +20,7 @@ pub struct AlertOptions {
     secret: Option<Secret<Template>>,
     heartbeat: Option<Secret<Template>>,
     ca: Option<Template>,
+    proxy: Option<Secret<Template>>,
     email: Option<MailRelay>,
     login: Option<(String, Secret<Template>)>,
 }
@@ -37,6 +39,8 @@ pub struct AlertReceivers {
     pub login: Option<(String, Secret<String>)>,
     /// CA certificates that are trusted for the receivers, in addition to the public ones.
     pub ca: Option<SecurityFile>,
+    /// The HTTP proxy for the webhook and the heartbeat.
+    pub proxy: Option<Secret<String>>,
 }
 
 /// The SMTP server that relays alerts, with the sender and the recipients.
@@ -97,6 +101,11 @@ impl AlertOptions {
             secret: secret.map(Secret::new),
             heartbeat: url("alerts.heartbeat", &raw.heartbeat)?,
             ca: raw.ca.as_ref().map(|path| path_template("alerts.ca", path)).transpose()?,
+            proxy: raw
+                .proxy
+                .as_ref()
+                .map(|url| url_template("alerts.proxy", url, check_proxy))
+                .transpose()?,
             login: login.transpose()?.flatten(),
             email,
         };
@@ -137,6 +146,12 @@ impl AlertOptions {
             secret: secret.map(Secret::new),
             webhook,
             heartbeat: self.heartbeat.as_ref().map(url).transpose()?,
+            proxy: self
+                .proxy
+                .as_ref()
+                .map(|url| resolved_url(url, lookup, check_proxy))
+                .transpose()?
+                .map(Secret::new),
             email: self.email.clone(),
             login: self.login.as_ref().map(login).transpose()?,
             ca: self.ca.as_ref().map(|path| resolve(path, file)).transpose()?,

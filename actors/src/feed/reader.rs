@@ -11,11 +11,13 @@ use tokio::time::{Instant, timeout_at};
 use weft_core::common::scn::Scn;
 use weft_core::common::tables::NameCase;
 use weft_core::common::time::Micros;
+use weft_core::outputs::feed::encoders::FormatEncoder;
 use weft_core::outputs::feed::engine::FeedEngine;
 use weft_core::outputs::feed::envelope::{position_line, position_line_with};
 use weft_core::outputs::feed::error::FeedError;
 use weft_core::outputs::feed::existing::ExistingChunk;
 use weft_core::outputs::feed::failover::notice::FailoverNotice;
+use weft_core::outputs::feed::format::FeedFormat;
 use weft_core::outputs::feed::output::FeedOutput;
 use weft_core::outputs::feed::position::{CopyCursor, FeedPosition, FeedStart};
 use weft_core::outputs::feed::select::FeedView;
@@ -65,7 +67,7 @@ pub struct ReaderPlace {
 }
 
 pub struct FeedReader {
-    engine: FeedEngine,
+    engine: FeedEngine<FormatEncoder>,
     frames: FeedFrames,
     existing: Box<dyn ExistingRows>,
     newest: watch::Receiver<Scn>,
@@ -110,8 +112,9 @@ impl FeedReader {
         let position = start::find(&mut frames, after).await?;
         frames.seek(position.scn);
         frames.open().await?;
+        let view = as_compared(&frames.args, view).await?;
         Ok(FeedReader {
-            engine: FeedEngine::new(as_compared(&frames.args, view).await?, position),
+            engine: FeedEngine::with_encoder(view, position, FormatEncoder::new(FeedFormat::default())),
             frames,
             existing,
             newest,
@@ -130,6 +133,13 @@ impl FeedReader {
     #[must_use]
     pub fn describing(self) -> FeedReader {
         FeedReader { describes: true, ..self }
+    }
+
+    /// Chooses another format than Debezium's. Call it before the first line is read.
+    #[must_use]
+    pub fn in_format(mut self, format: FeedFormat) -> FeedReader {
+        self.engine.set_encoder(FormatEncoder::new(format));
+        self
     }
 
     /// Sets the notice for a reader that comes from another site.

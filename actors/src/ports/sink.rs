@@ -1,9 +1,12 @@
 //! The port to a sink, such as Kafka or a webhook.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use weft_core::outputs::feed::outbox::QueueMessage;
+
+use crate::shared_cell::SharedCell;
 
 /// Why a sink did not accept a batch.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -43,5 +46,16 @@ pub trait Publisher: Send {
     /// all the others. The caller publishes them again on this connection. Returns None if the outcome is unknown.
     fn take_unsent(&mut self) -> Option<Vec<QueueMessage>> {
         None
+    }
+
+    /// Returns the cell in which the publisher says why a batch is waiting without having failed. The caller empties it.
+    fn hindrance(&self) -> SharedCell<Option<SinkError>> {
+        SharedCell::default()
+    }
+
+    /// Tests the permission to write to these topics, as far as the sink can tell. It is called instead of
+    /// [`recover`](Publisher::recover). It delivers no message, and does not disturb a publisher that is running.
+    fn check_access<'a>(&'a mut self, _topics: &'a [Arc<str>]) -> BoxFuture<'a, Result<(), SinkError>> {
+        Box::pin(async { Ok(()) })
     }
 }

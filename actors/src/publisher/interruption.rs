@@ -1,6 +1,7 @@
 //! Why an attempt to send a feed ended, and what the operator can do about it.
 
 use std::fmt::Display;
+use std::time::Duration;
 
 use weft_core::common::stop::{Reason, StopCode};
 use weft_core::outputs::feed::error::{FeedError, FeedErrorKind};
@@ -32,6 +33,14 @@ impl Interruption {
     pub fn refused(message: &QueueMessage, why: &str) -> Interruption {
         let (id, row) = (message.id.clone(), describe_row(message).unwrap_or_default());
         Interruption::Refused { why: format!("the sink rejected message {id}{row}: {why}"), id }
+    }
+
+    /// How long the sink has asked to be left alone.
+    pub fn requested_pause(&self) -> Duration {
+        match self {
+            Interruption::Sink(SinkError::Unreachable { retry_after: Some(requested), .. }) => *requested,
+            _ => Duration::ZERO,
+        }
     }
 
     /// The reason to show for the feed with this name, and what `weft feed skip` would do. None if nothing is shown.
@@ -75,6 +84,10 @@ fn code_of(error: &SinkError) -> StopCode {
 fn describe_row(message: &QueueMessage) -> Option<String> {
     let json: serde_json::Value = serde_json::from_slice(message.value.as_deref()?).ok()?;
     let line = json.get("payload").unwrap_or(&json);
+    if let (Some(schema), Some(table)) = (line["database"].as_str(), line["table"].as_str()) {
+        let key = message.key.as_deref().map_or("null".into(), String::from_utf8_lossy);
+        return Some(format!(" of {schema}.{table} with the key {key:.200}"));
+    }
     let (schema, table) = (line["source"]["db"].as_str()?, line["source"]["table"].as_str()?);
     Some(format!(" of {schema}.{table} with the key {:.200}", line["key"].to_string()))
 }

@@ -97,11 +97,7 @@ impl<'a> Sending<'a> {
             if !is_brief || failing_since.elapsed() > UNAVAILABLE_MAX {
                 self.report(&ended);
             }
-            let requested = match ended {
-                Interruption::Sink(SinkError::Unreachable { retry_after: Some(requested), .. }) => requested,
-                _ => Duration::ZERO,
-            };
-            sleep(backoff.next_pause().max(requested)).await;
+            sleep(backoff.next_pause().max(ended.requested_pause())).await;
         }
     }
 
@@ -188,8 +184,18 @@ impl<'a> Sending<'a> {
             }
             std::future::pending().await
         };
+        let hindrance = publisher.hindrance();
+        let reporting = async {
+            loop {
+                hindrance.wait_for(Option::is_some).await;
+                if let Some(error) = hindrance.update(Option::take) {
+                    self.report(&Interruption::Sink(error));
+                }
+            }
+        };
         tokio::select! {
             never = reading => never,
+            never = reporting => never,
             ended = self.send(&mut *publisher, outbox, taken) => ended,
         }
     }
@@ -276,8 +282,9 @@ impl<'a> Sending<'a> {
             // A new attempt would start with the whole batch, and repeat what the sink has accepted.
             self.count_sent(messages.len() - unsent.len());
             messages = unsent;
-            self.report(&Interruption::Sink(error));
-            sleep(backoff.next_pause()).await;
+            let ended = Interruption::Sink(error);
+            self.report(&ended);
+            sleep(backoff.next_pause().max(ended.requested_pause())).await;
         }
         self.count_sent(messages.len());
         self.progress.set(Some((progress.clone(), self.args.is_exact)));

@@ -4,15 +4,17 @@
 use std::sync::{Condvar, Mutex, MutexGuard};
 use std::time::Duration;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::consumer::ConsumerContext;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 use rdkafka::producer::{DeliveryResult, ProducerContext};
 use rdkafka::{ClientConfig, ClientContext};
 
-use crate::SinkOptions;
 use crate::error::{Broker, SinkError};
 use crate::url::SinkUrl;
+use crate::{SaslMechanism, SinkOptions, TopicLayout, tls};
 
 /// The client's limit on a message. The topic may have a lower limit, which only the broker knows.
 pub(super) const MESSAGE_BYTES_MAX: usize = 64 << 20;
@@ -25,6 +27,11 @@ const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(120);
 /// How often a wait checks whether its caller is still waiting.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// Compaction keeps the last progress however old it is. Broker-side compression is off, because the client that reads it
+/// back lacks gzip and zstd.
+pub(super) const POSITIONS_TOPIC_SETTINGS: [(&str, &str); 2] =
+    [("cleanup.policy", "compact"), ("compression.type", "producer")];
+
 /// Returns whether the caller has stopped waiting.
 pub(super) type Abandoned<'a> = &'a dyn Fn() -> bool;
 
@@ -33,6 +40,7 @@ pub(super) struct KafkaSettings {
     pub timeout: Duration,
     pub epoch: u64,
     pub exactly_once: bool,
+    pub create_topics: Option<TopicLayout>,
     /// All owners of the feed use the same id, so that each fences the previous one.
     pub transactional_id: String,
     pub positions_topic: String,
@@ -57,23 +65,13 @@ impl KafkaSettings {
             .set("socket.keepalive.enable", "true")
             .set("socket.nagle.disable", "true")
             .set("enable.metrics.push", "false");
-        match (&url.user, &url.password) {
-            (Some(user), Some(password)) => {
-                common.set("security.protocol", "sasl_plaintext").set("sasl.mechanism", "PLAIN");
-                common.set("sasl.username", user).set("sasl.password", password);
-            }
-            (None, None) => {}
-            _ => {
-                return Err(
-                    broker.stopped("needs both a user and a password: set both for the sink, or neither")
-                );
-            }
-        }
+        secure(&mut common, url, options, &broker)?;
         Ok(KafkaSettings {
             broker,
             timeout,
             epoch,
             exactly_once: options.exactly_once,
+            create_topics: options.create_topics,
             transactional_id,
             positions_topic: format!("weft.positions.{}", options.feed),
             first_host: format!("{}:{}", url.hosts[0].0, url.hosts[0].1),
@@ -105,6 +103,10 @@ impl KafkaSettings {
         config
     }
 
+    pub fn of_admin(&self) -> &ClientConfig {
+        &self.common
+    }
+
     pub fn of_consumer(&self, isolation: &str) -> ClientConfig {
         let mut config = self.common.clone();
         config
@@ -127,9 +129,8 @@ impl KafkaSettings {
         if topic != self.positions_topic {
             return create;
         }
-        // Compaction keeps the last progress however old it is. Broker-side compression is off, because the
-        // client that reads it back lacks gzip and zstd.
-        format!("{create} --partitions 1 --config cleanup.policy=compact --config compression.type=producer")
+        let settings = POSITIONS_TOPIC_SETTINGS.map(|(key, value)| format!(" --config {key}={value}"));
+        format!("{create} --partitions 1{}", settings.concat())
     }
 
     /// Translates an error that was not caused by a particular message.
@@ -145,7 +146,10 @@ impl KafkaSettings {
                 broker.fenced(format!("has a newer producer with the transactional id {id} ({said})"))
             }
             Code::UnknownTopic | Code::UnknownTopicOrPartition => {
-                broker.stopped(format!("has no topic {topic}: create it with `{}`", self.creation_of(topic)))
+                let create = self.creation_of(topic);
+                broker.stopped(format!(
+                    "has no topic {topic}: create it with `{create}`, or set create_topics for the sink"
+                ))
             }
             Code::InvalidTopic => {
                 broker.stopped(format!("does not accept the topic name {topic}: choose another name"))
@@ -189,6 +193,59 @@ impl KafkaSettings {
     }
 }
 
+/// Adds the settings for TLS and the login.
+fn secure(
+    config: &mut ClientConfig,
+    url: &SinkUrl,
+    options: &SinkOptions,
+    broker: &Broker,
+) -> Result<(), SinkError> {
+    match (&url.user, &url.password) {
+        (Some(user), Some(password)) => {
+            let mechanism = match options.sasl {
+                SaslMechanism::Plain => "PLAIN",
+                SaslMechanism::ScramSha256 => "SCRAM-SHA-256",
+                SaslMechanism::ScramSha512 => "SCRAM-SHA-512",
+            };
+            config.set("security.protocol", if url.tls { "sasl_ssl" } else { "sasl_plaintext" });
+            config.set("sasl.mechanism", mechanism).set("sasl.username", user).set("sasl.password", password);
+        }
+        (None, None) => {
+            config.set("security.protocol", if url.tls { "ssl" } else { "plaintext" });
+        }
+        _ => {
+            return Err(broker.stopped("needs both a user and a password: set both for the sink, or neither"));
+        }
+    }
+    if !url.tls {
+        return Ok(());
+    }
+    // Unfit files get the same errors as at other sinks.
+    tls::config(options, broker)?;
+    // The OpenSSL in the program does not know where this system keeps its authorities.
+    let mut trusted = options.ca.as_deref().map(pem_text).unwrap_or_default();
+    for certificate in tls::SYSTEM_CAS.iter() {
+        trusted += "-----BEGIN CERTIFICATE-----\n";
+        for line in certificate.chunks(48) {
+            trusted += &(STANDARD.encode(line) + "\n");
+        }
+        trusted += "-----END CERTIFICATE-----\n";
+    }
+    if !trusted.is_empty() {
+        config.set("ssl.ca.pem", trusted);
+    }
+    if let Some(identity) = &options.identity {
+        config
+            .set("ssl.certificate.pem", pem_text(&identity.cert))
+            .set("ssl.key.pem", pem_text(&identity.key));
+    }
+    Ok(())
+}
+
+fn pem_text(file: &[u8]) -> String {
+    String::from_utf8_lossy(file).trim_end().to_owned() + "\n"
+}
+
 /// What librdkafka has reported from its threads.
 #[derive(Default)]
 pub(super) struct Reports {
@@ -199,6 +256,7 @@ pub(super) struct Reports {
     /// The last connection error. librdkafka retries by itself, so this only explains a timeout.
     pub trouble: Option<String>,
     pub login_refused: Option<String>,
+    pub tls_failed: Option<String>,
     pub all_brokers_down: bool,
     /// The value of `settled` that a thread is waiting for. Waking it for each message would cost more than
     /// sending the message.
@@ -245,6 +303,7 @@ impl ClientContext for Listener {
         match error.rdkafka_error_code() {
             Some(Code::AllBrokersDown) => reports.all_brokers_down = true,
             Some(Code::Authentication) => reports.login_refused = Some(reason.to_owned()),
+            Some(Code::SSL) => reports.tls_failed = Some(reason.to_owned()),
             _ => reports.trouble = Some(reason.to_owned()),
         }
     }

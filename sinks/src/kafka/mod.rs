@@ -7,14 +7,18 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | `client` | The settings, reports and errors of librdkafka. |
+//! | `admin` | Creates topics, and asks for the permissions on them. |
+//! | `registry` | Registers the schemas of Avro messages. |
 //! | `producer` | Sends and commits a batch. |
 //! | `positions` | Finds the last committed progress. |
 
+mod admin;
 mod client;
 mod positions;
 mod producer;
+mod registry;
 
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
 
@@ -26,17 +30,20 @@ use crate::url::SinkUrl;
 use crate::{Message, Publisher, SinkOptions};
 use client::KafkaSettings;
 use producer::FeedProducer;
+use registry::{SchemaIds, SchemaRegistry};
 
 type Reply<T> = oneshot::Sender<Result<T, SinkError>>;
 
 enum Order {
     Recover(Reply<Option<String>>),
-    Publish { messages: Vec<Message>, progress: String, reply: Reply<()> },
+    CheckAccess(Vec<Arc<str>>, Reply<()>),
+    Publish { messages: Vec<Message>, schema_ids: Vec<Option<SchemaIds>>, progress: String, reply: Reply<()> },
 }
 
 pub(crate) struct KafkaPublisher {
     broker: Broker,
     orders: mpsc::Sender<Order>,
+    registry: Option<SchemaRegistry>,
 }
 
 impl KafkaPublisher {
@@ -47,6 +54,7 @@ impl KafkaPublisher {
         timeout: Duration,
     ) -> Result<Self, SinkError> {
         let settings = KafkaSettings::new(&url, options, epoch, timeout)?;
+        let registry = SchemaRegistry::of_sink(options, timeout)?;
         let broker = settings.broker.clone();
         let ((orders, inbox), (reply, answer)) = (mpsc::channel(), oneshot::channel());
         thread::Builder::new()
@@ -57,7 +65,7 @@ impl KafkaPublisher {
                     "cannot be used, because this node failed to start a thread for it ({error})"
                 ))
             })?;
-        let publisher = KafkaPublisher { broker, orders };
+        let publisher = KafkaPublisher { broker, orders, registry };
         publisher.outcome(answer).await?;
         Ok(publisher)
     }
@@ -87,11 +95,23 @@ impl Publisher for KafkaPublisher {
         messages: &'a [Message],
         progress: &'a str,
     ) -> BoxFuture<'a, Result<(), SinkError>> {
-        Box::pin(self.ask(|reply| Order::Publish {
-            messages: messages.into(),
-            progress: progress.to_owned(),
-            reply,
-        }))
+        Box::pin(async move {
+            let schema_ids = match &mut self.registry {
+                Some(registry) => registry.ids_of(messages).await?,
+                None => Vec::new(),
+            };
+            let (messages, progress) = (messages.to_vec(), progress.to_owned());
+            self.ask(|reply| Order::Publish { messages, schema_ids, progress, reply }).await
+        })
+    }
+
+    fn check_access<'a>(&'a mut self, topics: &'a [Arc<str>]) -> BoxFuture<'a, Result<(), SinkError>> {
+        Box::pin(async move {
+            if let Some(registry) = &self.registry {
+                registry.check_access().await?;
+            }
+            self.ask(|reply| Order::CheckAccess(topics.to_vec(), reply)).await
+        })
     }
 }
 
@@ -109,8 +129,9 @@ fn serve(settings: KafkaSettings, connected: Reply<()>, inbox: &mpsc::Receiver<O
                 let progress = producer.recover(&|| reply.is_closed());
                 answer(reply, progress)
             }
-            Order::Publish { messages, progress, reply } => {
-                let published = producer.publish(&messages, &progress, &|| reply.is_closed());
+            Order::CheckAccess(topics, reply) => answer(reply, producer.check_access(&topics)),
+            Order::Publish { messages, schema_ids, progress, reply } => {
+                let published = producer.publish(&messages, &schema_ids, &progress, &|| reply.is_closed());
                 if published.is_err() {
                     // Purge the queue before the caller learns of the failure and resends the batch with
                     // another producer.

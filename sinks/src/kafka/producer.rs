@@ -14,8 +14,10 @@ use super::client::{
     Abandoned, KafkaSettings, Listener, MESSAGE_BYTES_MAX, POLL_INTERVAL, RECORD_BATCH_BYTES_MAX,
     is_consequence,
 };
-use super::positions;
+use super::registry::{SchemaIds, with_schema_id};
+use super::{admin, positions};
 use crate::error::SinkError;
+use crate::socket::{CHECK_THE_PORT, SHOW_A_CERTIFICATE, TRUST_THE_SERVER};
 use crate::{Message, timeout_for};
 
 /// How long to keep trying while all brokers refuse connections. One attempt is too few, because a host name
@@ -81,9 +83,34 @@ impl FeedProducer {
         positions::last_progress(&self.settings, abandoned)
     }
 
+    /// Tests that the topics exist or can be created, and that the user may write to them.
+    pub fn check_access(&self, topics: &[Arc<str>]) -> Result<(), SinkError> {
+        let settings = &self.settings;
+        let positions = settings.exactly_once.then_some(settings.positions_topic.as_str());
+        for topic in topics.iter().map(|topic| &**topic).chain(positions) {
+            let code = match (self.look_up(topic)?, settings.create_topics) {
+                (Ok(_), _)
+                    if admin::may_write(self.producer.client(), topic, settings.timeout) == Some(false) =>
+                {
+                    Code::TopicAuthorizationFailed
+                }
+                (Ok(_), _) => continue,
+                (Err(code), Some(layout)) if is_missing(code) => {
+                    admin::create_topic(settings, topic, layout, admin::Creation::OnlyValidate)?;
+                    continue;
+                }
+                (Err(code), _) => code,
+            };
+            return Err(settings.failure(code, code, topic));
+        }
+        Ok(())
+    }
+
+    /// `schema_ids` has an entry for each message, or none at all.
     pub fn publish(
         &mut self,
         messages: &[Message],
+        schema_ids: &[Option<SchemaIds>],
         progress: &str,
         abandoned: Abandoned,
     ) -> Result<(), SinkError> {
@@ -95,10 +122,15 @@ impl FeedProducer {
             self.producer.begin_transaction().map_err(|error| self.failure(&error, messages))?;
             self.in_transaction = true;
         }
+        let (mut key, mut value) = (Vec::new(), Vec::new());
         for (index, message) in messages.iter().enumerate() {
             let mut record =
                 IndexedRecord::with_opaque_to(&message.topic, index).headers(header("id", &message.id));
             (record.key, record.payload) = (message.key.as_deref(), message.value.as_deref());
+            if let Some(Some(ids)) = schema_ids.get(index) {
+                record.key = with_schema_id(&mut key, ids.key, record.key);
+                record.payload = with_schema_id(&mut value, ids.value, record.payload);
+            }
             // Statements, END lines and the rows of a table without a primary key keep their order only
             // within one partition.
             record.partition = message.key.is_none().then_some(0);
@@ -144,14 +176,29 @@ impl FeedProducer {
         if let Some(partitions) = self.topics.get(topic) {
             return Ok(*partitions);
         }
+        let mut found = self.look_up(topic)?;
+        if let Some(layout) = self.settings.create_topics
+            && found.is_err_and(is_missing)
+        {
+            admin::create_topic(&self.settings, topic, layout, admin::Creation::Create)?;
+            // The brokers learn of a new topic one after another.
+            let began = Instant::now();
+            while found.is_err() && began.elapsed() < self.settings.timeout {
+                thread::sleep(POLL_INTERVAL);
+                found = self.look_up(topic)?;
+            }
+        }
+        let partitions = found.map_err(|code| self.settings.failure(code, code, topic))?;
+        self.topics.insert(topic.clone(), partitions);
+        Ok(partitions)
+    }
+
+    /// Returns the topic's number of partitions, or the broker's error for the topic.
+    fn look_up(&self, topic: &str) -> Result<Result<usize, Code>, SinkError> {
         let metadata = self.producer.client().fetch_metadata(Some(topic), self.settings.timeout);
         let metadata = metadata.map_err(|_| self.silence())?;
         let found = metadata.topics().first().ok_or_else(|| self.silence())?;
-        if let Some(code) = found.error().map(Code::from) {
-            return Err(self.settings.failure(code, code, topic));
-        }
-        self.topics.insert(topic.clone(), found.partitions().len());
-        Ok(found.partitions().len())
+        Ok(found.error().map_or(Ok(found.partitions().len()), |error| Err(Code::from(error))))
     }
 
     /// Hands a record to librdkafka, and waits while its queue is full.
@@ -219,6 +266,15 @@ impl FeedProducer {
     /// Returns the best known reason why the broker did not respond.
     fn silence(&self) -> SinkError {
         let (broker, reports) = (&self.settings.broker, self.producer.context().reports());
+        if let (None, Some(reason)) = (&reports.login_refused, &reports.tls_failed) {
+            // librdkafka has one code for all errors of OpenSSL. The wording only selects the advice.
+            let advice = match reason {
+                _ if reason.contains("certificate verify failed") => TRUST_THE_SERVER,
+                _ if reason.contains("alert") => SHOW_A_CERTIFICATE,
+                _ => CHECK_THE_PORT,
+            };
+            return broker.tls_failed(reason, advice);
+        }
         match (&reports.login_refused, &reports.trouble) {
             (Some(reason), _) => broker.wrong_login(reason),
             (None, Some(reason)) => broker.lost(reason),
@@ -264,6 +320,10 @@ impl FeedProducer {
         };
         settings.broker.refused(index, why)
     }
+}
+
+fn is_missing(code: Code) -> bool {
+    matches!(code, Code::UnknownTopic | Code::UnknownTopicOrPartition)
 }
 
 fn header(key: &str, value: &str) -> OwnedHeaders {

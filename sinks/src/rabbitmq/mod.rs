@@ -8,6 +8,7 @@
 mod reactor;
 
 use std::collections::{HashMap, HashSet, VecDeque};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use lapin::{
     BasicProperties, Channel, Confirmation, Connection, ConnectionProperties, ErrorKind, ExchangeKind,
     PublisherConfirm,
 };
+use weft_actors::shared_cell::SharedCell;
 
 use crate::error::{Broker, SinkError};
 use crate::socket::{self, ShutdownOnDrop};
@@ -27,6 +29,7 @@ use crate::{Message, Publisher, SinkOptions, timeout_for};
 
 /// The limit on unconfirmed messages. It is enough to keep the broker busy while it syncs its disk.
 const UNCONFIRMED_MAX: usize = 2_000;
+const BLOCK_NOTICED_WITHIN: Duration = Duration::from_secs(1);
 /// The size limit of a name or an id. This and the numbers below are from AMQP 0-9-1.
 const SHORT_STRING_BYTES_MAX: usize = 255;
 const PERSISTENT: u8 = 2;
@@ -47,6 +50,7 @@ pub(crate) struct RabbitMqPublisher {
     routed: HashSet<Arc<str>>,
     /// The messages of the last batch that must be sent again, if the broker rejected some.
     unsent: Option<Vec<Message>>,
+    hindrance: SharedCell<Option<SinkError>>,
     timeout: Duration,
 }
 
@@ -107,8 +111,7 @@ impl RabbitMqPublisher {
             virtual_host: login.vhost.clone(),
             name: options.exchange.clone(),
         };
-        let (socket, hangup) =
-            broker.within(timeout, socket::open(url, options.ca.as_deref(), &broker)).await??;
+        let (socket, hangup) = broker.within(timeout, socket::open(url, options, &broker)).await??;
         let opening = async {
             let name = format!("weft {} {}", options.cluster, options.feed);
             let properties = ConnectionProperties::default().with_connection_name(name.into());
@@ -132,6 +135,7 @@ impl RabbitMqPublisher {
             unfinished: false,
             routed: HashSet::new(),
             unsent: None,
+            hindrance: SharedCell::default(),
             timeout,
         })
     }
@@ -210,15 +214,45 @@ impl RabbitMqPublisher {
         Ok(())
     }
 
+    /// Time in which the broker blocks publishers does not count. A blocked broker does not notice that a connection is
+    /// closed, so each new connection would stay open beside the old ones.
     async fn within<T>(&self, timeout: Duration, work: impl Future<Output = T>) -> Result<T, SinkError> {
-        let broker = &self.exchange.broker;
-        broker.within(timeout, work).await.map_err(|silent| match &self.line {
-            Some((connection, _)) if connection.status().blocked() => broker.unreachable(
-                "is blocking publishers because it is short of memory or disk space: check \
-                 `rabbitmq-diagnostics alarms`",
-            ),
-            _ => silent,
-        })
+        let (broker, mut work, mut waited) = (&self.exchange.broker, pin!(work), Duration::ZERO);
+        loop {
+            if let Ok(done) = tokio::time::timeout(BLOCK_NOTICED_WITHIN, &mut work).await {
+                return Ok(done);
+            }
+            waited += BLOCK_NOTICED_WITHIN;
+            if self.line.as_ref().is_some_and(|(connection, _)| connection.status().blocked()) {
+                waited = Duration::ZERO;
+                self.hindrance.set(Some(broker.unreachable(
+                    "is blocking publishers because it is short of memory or disk space: check \
+                     `rabbitmq-diagnostics alarms`",
+                )));
+            } else if waited >= timeout {
+                return Err(broker.silent(timeout));
+            }
+        }
+    }
+
+    /// Publishes a message in a transaction that is rolled back. The broker checks the permission, and no queue gets it.
+    async fn publish_and_roll_back(&self, routing_keys: &[Arc<str>]) -> Result<(), SinkError> {
+        let Some((connection, _)) = &self.line else { return Ok(()) };
+        let trying = async {
+            let channel = connection.create_channel().await?;
+            channel.tx_select().await?;
+            for key in routing_keys.iter().filter(|key| key.len() <= SHORT_STRING_BYTES_MAX) {
+                let (exchange, options) =
+                    (self.exchange.name.as_str().into(), BasicPublishOptions::default());
+                channel
+                    .basic_publish(exchange, (**key).into(), options, &[], BasicProperties::default())
+                    .await?;
+                channel.tx_rollback().await?;
+            }
+            Ok::<_, lapin::Error>(())
+        };
+        let tried = self.exchange.broker.within(self.timeout, trying).await?;
+        tried.map_err(|error| self.exchange.failure(&error, &[]))
     }
 }
 
@@ -237,6 +271,14 @@ impl Publisher for RabbitMqPublisher {
 
     fn take_unsent(&mut self) -> Option<Vec<Message>> {
         self.unsent.take()
+    }
+
+    fn hindrance(&self) -> SharedCell<Option<SinkError>> {
+        self.hindrance.clone()
+    }
+
+    fn check_access<'a>(&'a mut self, topics: &'a [Arc<str>]) -> BoxFuture<'a, Result<(), SinkError>> {
+        Box::pin(self.publish_and_roll_back(topics))
     }
 }
 

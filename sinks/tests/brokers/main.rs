@@ -24,12 +24,10 @@ const PATIENCE: Duration = Duration::from_secs(60);
 fn options(url: &str) -> SinkOptions {
     SinkOptions {
         url: url.to_owned(),
-        password: None,
-        ca: None,
         exchange: "changes".to_owned(),
-        exactly_once: false,
         cluster: "prod".to_owned(),
         feed: "orders".to_owned(),
+        ..SinkOptions::default()
     }
 }
 
@@ -40,6 +38,7 @@ fn rows(topic: &str, numbers: Range<usize>) -> Vec<Message> {
         key: Some(format!(r#"{{"id":{}}}"#, number % 7).into()),
         value: Some(format!(r#"{{"n":{number}}}"#).into()),
         id: format!("p:{number}"),
+        schemas: None,
     };
     numbers.map(row).collect()
 }

@@ -66,6 +66,9 @@ pub struct ReadFeedArgs {
     /// Exit when all available changes are read, or when none has arrived for this long, such as 5s
     #[arg(long, value_name = "TIME")]
     pub wait: Option<String>,
+    /// Format of rows and statements. The default is debezium
+    #[arg(long, value_parser = ["debezium", "canal", "maxwell"])]
+    pub format: Option<String>,
     /// Accept a position from a feed of the same tables at another site. Changes may then repeat
     #[arg(long)]
     pub failover: bool,

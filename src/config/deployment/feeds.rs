@@ -9,8 +9,9 @@ use weft_core::outputs::feed::select::FeedView;
 
 use super::{Deployment, check_name};
 use crate::config::error::{ConfigError, ConfigProblem, known};
-use crate::config::feed::{Feed, Sink, SinkAccess};
+use crate::config::feed::Feed;
 use crate::config::raw::RawDeployment;
+use crate::config::sink::{Sink, SinkAccess};
 
 impl Deployment {
     pub(super) fn add_feeds(&mut self, raw: &RawDeployment) -> Result<(), ConfigProblem> {
@@ -69,12 +70,15 @@ impl Deployment {
     /// A variable is not set, or a file cannot be read.
     pub fn sinks_at(&self, site: &str) -> Result<BTreeMap<String, SinkAccess>, ConfigError> {
         let here = self.feeds.values().filter(|feed| self.instances[&feed.from].site == site);
-        let sinks = here.filter_map(|feed| {
-            let sink = &self.sinks[feed.to.as_ref()?];
-            let access = sink.access(&self.file, &self.cluster, feed, self.tables_sent_like(feed));
-            Some(access.map(|access| (feed.name.clone(), access)))
-        });
+        let sinks =
+            here.filter_map(|feed| Some(self.sink_of(feed)?.map(|access| (feed.name.clone(), access))));
         sinks.collect::<Result<_, _>>().map_err(|problem| ConfigError { file: self.file.clone(), problem })
+    }
+
+    /// Resolves the feed's sink, if it has one.
+    pub fn sink_of(&self, feed: &Feed) -> Option<Result<SinkAccess, ConfigProblem>> {
+        let sink = &self.sinks[feed.to.as_ref()?];
+        Some(sink.access(&self.file, &self.cluster, feed, self.tables_sent_like(feed)))
     }
 
     /// The tables of this feed, and of each other one that is sent to the same broker by the same topic template.

@@ -13,6 +13,7 @@ pub struct RawAlerts {
     pub secret: Option<String>,
     pub heartbeat: Option<String>,
     pub ca: Option<String>,
+    pub proxy: Option<String>,
     pub email: Option<RawEmail>,
 }
 

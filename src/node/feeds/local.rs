@@ -95,6 +95,7 @@ impl LocalReader {
     pub async fn open(runtime: &Runtime, request: &FeedRequest) -> Result<LocalReader, FeedError> {
         let (after, notice) = start_of(runtime, request).await?;
         let reader = open(runtime, &request.feed, after, request.tables.clone()).await?.announcing(notice);
+        let reader = reader.in_format(request.format);
         Ok(LocalReader { reader: PacedReader::new(reader, runtime), closed: runtime.closed.clone() })
     }
 

@@ -62,6 +62,7 @@ impl SinkPorts for ConfiguredSink {
     fn read(&self, after: FeedPosition) -> BoxFuture<'_, Result<Box<dyn FeedParts>, FeedError>> {
         async move {
             let reader = local::open(&self.runtime, &self.feed, FeedStart::After(after), None).await?;
+            let reader = reader.in_format(self.runtime.sinks[&self.feed].routing.format);
             Ok(Box::new(PacedReader::new(reader.describing(), &self.runtime)) as Box<dyn FeedParts>)
         }
         .boxed()

@@ -39,6 +39,10 @@ pub struct RelayRequest {
     turn: u64,
     /// Set only in the first request.
     opens: Option<FeedRequest>,
+    /// Takes the place of `opens` if the format is not the default. A node of release e7a59f37 then refuses the request,
+    /// whereas it would ignore the format.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    opens_in_format: Option<FeedRequest>,
 }
 
 /// The next part of the feed, or `None` if there is none yet.
@@ -96,7 +100,8 @@ impl Relays {
     }
 
     /// Handles another node's request for the next part.
-    pub async fn answer(&self, RelayRequest { reader, turn, opens }: RelayRequest) -> RelayedPart {
+    pub async fn answer(&self, request: RelayRequest) -> RelayedPart {
+        let (reader, turn, opens) = (request.reader, request.turn, request.opens.or(request.opens_in_format));
         let known =
             lock(&self.open).remove(&reader).filter(|(next, _)| *next == turn).map(|(_, parts)| parts);
         let Some(mut parts) = opens.map(|request| self.begin(reader, request)).or(known) else {
@@ -178,7 +183,9 @@ pub(super) struct RelayedReader {
 impl RelayedReader {
     pub async fn next(&mut self) -> Result<FeedPart, FeedError> {
         loop {
-            let request = RelayRequest { reader: self.id, turn: self.turn, opens: self.opens.take() };
+            let opens_in_format = self.opens.take_if(|request| !request.format.is_default());
+            let request =
+                RelayRequest { reader: self.id, turn: self.turn, opens: self.opens.take(), opens_in_format };
             self.turn += 1;
             match timeout(SILENCE_MAX, self.rpc.ask(&self.node, &request)).await {
                 Ok(Ok(RelayedPart(Ok(None)))) => {}

@@ -58,7 +58,7 @@ pub(super) fn start(host: &Arc<ServiceHost>, group: &Group) {
         let args = PublisherArgs {
             feed: feed_name(place),
             copies: false,
-            routing: Routing { topic, statements: None, ends: None, is_kafka: false, has_schema: false },
+            routing: Routing { topic, ..Routing::default() },
             topic_tables: vec![tables()],
             digest: view(&host.setup, place).digest(),
             is_exact: is_exactly_once(place),

@@ -123,8 +123,13 @@ mod tests {
     }
 
     fn messages(ids: &[&str]) -> Vec<QueueMessage> {
-        let message =
-            |id: &&str| QueueMessage { topic: "t".into(), key: None, value: None, id: (*id).to_owned() };
+        let message = |id: &&str| QueueMessage {
+            topic: "t".into(),
+            key: None,
+            value: None,
+            id: (*id).to_owned(),
+            schemas: None,
+        };
         ids.iter().map(message).collect()
     }
 

@@ -197,7 +197,7 @@ fn decimal(parameters: Json) -> Json {
     schema
 }
 
-fn of_column(column: &Column) -> Json {
+pub(super) fn of_column(column: &Column) -> Json {
     let plain = |kind: &str| json!({ "type": kind });
     let named =
         |kind: &str, name: &str| json!({ "type": kind, "name": format!("io.debezium.{name}"), "version": 1 });

@@ -115,6 +115,11 @@ impl<E: ChangeEncoder> FeedEngine<E> {
         }
     }
 
+    /// Exchanges the encoder. Call it before the first frame or chunk is taken.
+    pub fn set_encoder(&mut self, encoder: E) {
+        self.encoder = encoder;
+    }
+
     pub fn view(&self) -> &FeedView {
         &self.view
     }

@@ -2,22 +2,17 @@
 //! shows each kind of line.
 
 use std::io::Write as _;
-use std::ops::Range;
-use std::sync::Arc;
 
-use hashbrown::HashMap;
-use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
-
-use super::change::{ChangeEncoder, FeedTable, RowChange, RowImage, RowOperation};
+use super::change::{ChangeEncoder, FeedTable, RowChange, RowOperation};
 use super::error::FeedError;
 use super::failover::notice::FailoverNotice;
+use super::json_row::{JsonColumns, JsonRows};
 use super::output::{FeedOutput, LineKind, RecordId, RowLine};
 use super::position::{FeedPosition, padded, transaction_text};
+use super::records::{TransactionRecords, close_with, table_hash};
 use super::select::{FeedView, ShownStatement};
-use super::value::{self, json, number};
-use crate::capture::binlog::bytes_form::BytesForm;
+use super::value::{self, json, member, number};
 use crate::common::byte_cursor::Malformed;
-use crate::common::catalog::Column;
 pub use crate::common::catalog::system::is_shown;
 use crate::common::tables::TableName;
 use crate::common::time::Micros;
@@ -30,50 +25,10 @@ const WRITTEN: &str = "writing to memory does not fail";
 /// The parts that all lines of one version of a table have in common.
 #[derive(Debug)]
 pub struct TableEnvelope {
-    /// For each column, the text `"name":` and the form of its bytes.
-    fields: Vec<(Vec<u8>, BytesForm)>,
+    columns: JsonColumns,
     /// The text between the row and the value of `origin`.
     source: Vec<u8>,
-    /// The hash of the table's name, which is the same for all its versions.
     hash: u64,
-}
-
-impl TableEnvelope {
-    /// Appends the row as an object, and stores the range of each column's member in `places`.
-    fn row(
-        &self,
-        out: &mut Vec<u8>,
-        image: RowImage<'_>,
-        places: &mut Vec<Range<usize>>,
-    ) -> Result<(), Malformed> {
-        places.clear();
-        out.push(b'{');
-        for (decoded, (name, form)) in image.values().zip(&self.fields) {
-            let ((column, value), began) = (decoded?, out.len());
-            if let Some(value) = value {
-                out.extend_from_slice(name);
-                value::write(out, &value, column, *form)?;
-                out.push(b',');
-            }
-            places.push(began..out.len());
-        }
-        close(out);
-        Ok(())
-    }
-}
-
-/// The ranges of the primary key's members, in key order.
-fn key_places<'a>(
-    table: &'a FeedTable,
-    places: &'a [Range<usize>],
-) -> impl Iterator<Item = Range<usize>> + 'a {
-    table.version.primary_key.iter().map(|column| places[usize::from(*column)].clone())
-}
-
-/// Ends an object whose members each end with a comma.
-fn close(out: &mut Vec<u8>) {
-    out.pop_if(|last| *last == b',');
-    out.push(b'}');
 }
 
 fn source(view: &FeedView, table: Option<&TableName>) -> Vec<u8> {
@@ -82,8 +37,7 @@ fn source(view: &FeedView, table: Option<&TableName>) -> Vec<u8> {
     for (name, text) in
         [("name", Some(&*view.name)), ("instance", Some(&*view.instance)), ("db", schema), ("table", table)]
     {
-        write!(out, ",\"{name}\":").expect(WRITTEN);
-        json(&mut out, &text);
+        member(&mut out, name, &text);
     }
     out.extend_from_slice(b",\"origin\":");
     out
@@ -94,19 +48,8 @@ fn source(view: &FeedView, table: Option<&TableName>) -> Vec<u8> {
 pub struct Envelopes {
     /// The text between the value of `origin` and the row's number in `scn`.
     source: Vec<u8>,
-    /// The transaction's id.
-    id: String,
-    /// A shared copy of `id`, which is made when it is first needed.
-    shared_id: Option<Arc<str>>,
-    is_existing: bool,
-    /// The number of the transaction's lines so far.
-    count: u64,
-    /// The number of withheld lines. They use up their ids, so that an id does not depend on the progress of a copy.
-    withheld: u64,
-    /// The number of lines so far by the hash of their table.
-    of_tables: HashMap<u64, u64>,
-    /// The row before and after the current change as JSON, each with the ranges of its members.
-    sides: [(Vec<u8>, Vec<Range<usize>>); 2],
+    pub(super) records: TransactionRecords,
+    rows: JsonRows,
 }
 
 impl ChangeEncoder for Envelopes {
@@ -114,18 +57,8 @@ impl ChangeEncoder for Envelopes {
     type Output = FeedOutput;
 
     fn prepare(view: &FeedView, table: &FeedTable) -> TableEnvelope {
-        let field = |column: &Column| {
-            let mut name = Vec::new();
-            json(&mut name, &column.name);
-            name.push(b':');
-            (name, BytesForm::of(column))
-        };
-        let name = &table.version.name;
-        TableEnvelope {
-            fields: table.version.columns.iter().map(field).collect(),
-            source: source(view, Some(name)),
-            hash: xxh3_64(name.quoted().as_bytes()),
-        }
+        let source = source(view, Some(&table.version.name));
+        TableEnvelope { columns: JsonColumns::of(table), source, hash: table_hash(table) }
     }
 
     fn is_full(out: &FeedOutput) -> bool {
@@ -133,21 +66,11 @@ impl ChangeEncoder for Envelopes {
     }
 
     fn is_midway(&self) -> bool {
-        self.count > 0
+        self.records.count > 0
     }
 
     fn begin(&mut self, header: &TransactionHeader, is_existing: bool) {
-        use std::fmt::Write as _;
-        (self.count, self.withheld, self.is_existing, self.shared_id) = (0, 0, is_existing, None);
-        self.of_tables.clear();
-        self.id.clear();
-        match &header.gtid {
-            // Each read of a chunk is a transaction of its own.
-            _ if is_existing => write!(self.id, "copy-{}", header.commit_time.0),
-            Some(gtid) => write!(self.id, "{gtid}"),
-            None => write!(self.id, "{}", header.scn.transaction()),
-        }
-        .expect(WRITTEN);
+        self.records.begin(header, is_existing);
         let out = &mut self.source;
         out.clear();
         out.extend_from_slice(if is_existing {
@@ -158,7 +81,7 @@ impl ChangeEncoder for Envelopes {
         out.extend_from_slice(b",\"server_id\":");
         number(out, header.server_id);
         out.extend_from_slice(b",\"gtid\":");
-        json(out, &header.gtid.as_ref().map(|_| &self.id));
+        json(out, &header.gtid.as_ref().map(|_| &self.records.id));
         out.extend_from_slice(b",\"ts_ms\":");
         number(out, header.commit_time.0 / 1_000);
         out.extend_from_slice(b",\"scn\":\"");
@@ -174,26 +97,16 @@ impl ChangeEncoder for Envelopes {
         now: Micros,
         out: &mut FeedOutput,
     ) -> Result<(), Malformed> {
-        for (image, (text, places)) in [change.before, change.after].into_iter().zip(&mut self.sides) {
-            text.clear();
-            image.map_or(Ok(()), |image| table.row(text, image, places))?;
-        }
-        let [(before, old), (after, new)] = &self.sides;
-        let operations = change.operations(|| {
-            let mut keys = key_places(change.table, old).zip(key_places(change.table, new));
-            keys.any(|(old, new)| before[old] != after[new])
-        });
-        for operation in operations {
-            if change.withholds(*operation) {
-                self.withheld += 1;
-            } else {
-                self.row_line((view, table), change, *operation, now, out);
+        for &operation in self.rows.fill(&table.columns, change, value::write)? {
+            if self.records.admit(change, operation, out) {
+                self.row_line((view, table), change, operation, now, out);
             }
         }
         Ok(())
     }
 
     fn statement(&mut self, view: &FeedView, statement: &ShownStatement, now: Micros, out: &mut FeedOutput) {
+        self.records.add(out);
         let (bytes, first) = (&mut out.bytes, statement.tables.first());
         let began = bytes.len();
         if statement.truncates {
@@ -219,20 +132,13 @@ impl ChangeEncoder for Envelopes {
             statement.origin.map_or(Some(&view.instance), |origin| view.origin(origin)),
             0,
         );
-        self.close_record(out, statement.truncates.then_some((b't', 1)), now);
-        self.close_with_id(&mut out.bytes, None);
-        out.end_line(began, || LineKind::Statement(self.record_id()));
+        self.close_record(bytes, statement.truncates.then_some((b't', 1)), now);
+        self.close_with_id(bytes, None);
+        out.end_line(began, || LineKind::Statement(self.records.change_id()));
     }
 
-    /// A transaction without lines gets no END line either.
     fn end(&mut self, position: &FeedPosition, out: &mut FeedOutput) {
-        let (count, began) = (std::mem::take(&mut self.count), out.bytes.len());
-        if count > 0 {
-            write!(out.bytes, "{{\"status\":\"END\",\"id\":\"{}\",\"event_count\":{count}", self.id)
-                .expect(WRITTEN);
-            close_with(&mut out.bytes, position);
-            out.end_line(began, || LineKind::End(position.clone()));
-        }
+        self.records.end(position, out);
     }
 }
 
@@ -245,57 +151,38 @@ impl Envelopes {
         now: Micros,
         out: &mut FeedOutput,
     ) {
-        // Whether the line has the row before the change, and the row after it.
-        let (op, has) = match operation {
+        let JsonRows { before, after } = &self.rows;
+        let (op, before, after) = match operation {
             RowOperation::Insert => {
-                (if self.is_existing { b'r' } else { b'c' }, [false, change.after.is_some()])
+                (if self.records.is_existing { b'r' } else { b'c' }, None, change.after.map(|_| after))
             }
-            RowOperation::Update => (b'u', [true, true]),
-            RowOperation::Delete => (b'd', [true, false]),
+            RowOperation::Update => (b'u', Some(before), Some(after)),
+            RowOperation::Delete => (b'd', Some(before), None),
         };
-        let (bytes, (text, places)) = (&mut out.bytes, &self.sides[usize::from(has[1])]);
+        let bytes = &mut out.bytes;
         let began = bytes.len();
         bytes.extend_from_slice(b"{\"key\":");
-        let key = if change.table.version.primary_key.is_empty() {
+        let key = self.rows.subject(operation).write_key(change.table, bytes);
+        if key.is_none() {
             bytes.extend_from_slice(b"null");
-            None
-        } else {
-            let from = bytes.len();
-            bytes.push(b'{');
-            // Each member ends with a comma or, if it is the row's last, with the closing brace.
-            for (_, member) in key_places(change.table, places).filter_map(|place| text[place].split_last()) {
-                bytes.extend_from_slice(member);
-                bytes.push(b',');
-            }
-            close(bytes);
-            Some(from..bytes.len())
-        };
-        for ((name, has), (text, _)) in [",\"before\":", ",\"after\":"].into_iter().zip(has).zip(&self.sides)
-        {
+        }
+        for (name, row) in [(",\"before\":", before), (",\"after\":", after)] {
             bytes.extend_from_slice(name.as_bytes());
-            bytes.extend_from_slice(if has { text } else { b"null" });
+            bytes.extend_from_slice(row.map_or(&b"null"[..], |row| &row.text));
         }
         bytes.extend_from_slice(&table.source);
-        let order = self.of_tables.entry(table.hash).or_default();
-        *order += 1;
-        let order = *order;
+        let order = self.records.next_in_table(table.hash);
         self.close_source(bytes, view.origin(change.origin), change.row);
-        self.close_record(out, Some((op, order)), now);
+        self.close_record(bytes, Some((op, order)), now);
         if change.unlogged_cascade {
-            out.bytes.extend_from_slice(b",\"unlogged_cascade\":true");
+            member(bytes, "unlogged_cascade", &true);
         }
-        let existing =
-            self.is_existing.then(|| RecordId::Existing(xxh3_128_with_seed(&self.sides[1].0, table.hash)));
-        self.close_with_id(&mut out.bytes, existing.as_ref());
+        let existing = self.records.existing_id(table.hash, &self.rows.after.text);
+        self.close_with_id(bytes, existing.as_ref());
         out.end_line(began, || {
-            let id = existing.unwrap_or_else(|| self.record_id());
+            let id = existing.unwrap_or_else(|| self.records.change_id());
             LineKind::Row(RowLine { id, table: change.table.version.clone(), key, deletes: op == b'd' })
         });
-    }
-
-    fn record_id(&mut self) -> RecordId {
-        let transaction = self.shared_id.get_or_insert_with(|| self.id.as_str().into()).clone();
-        RecordId::Change(transaction, self.count + self.withheld)
     }
 
     fn close_source(&self, out: &mut Vec<u8>, origin: Option<&str>, row: u32) {
@@ -306,15 +193,15 @@ impl Envelopes {
     }
 
     /// `op` is the operation's letter, and the line's number among the transaction's lines of the same table.
-    fn close_record(&mut self, out: &mut FeedOutput, op: Option<(u8, u64)>, now: Micros) {
-        (self.count, out.records) = (self.count + 1, out.records + 1);
-        let out = &mut out.bytes;
+    fn close_record(&self, out: &mut Vec<u8>, op: Option<(u8, u64)>, now: Micros) {
         if let Some((op, order)) = op {
-            for part in [&b",\"op\":\""[..], &[op], b"\",\"transaction\":{\"id\":\"", self.id.as_bytes()] {
+            for part in
+                [&b",\"op\":\""[..], &[op], b"\",\"transaction\":{\"id\":\"", self.records.id.as_bytes()]
+            {
                 out.extend_from_slice(part);
             }
             out.extend_from_slice(b"\",\"total_order\":");
-            number(out, self.count);
+            number(out, self.records.count);
             out.extend_from_slice(b",\"data_collection_order\":");
             number(out, order);
             out.push(b'}');
@@ -323,24 +210,12 @@ impl Envelopes {
         number(out, now.0 / 1_000);
     }
 
-    /// The [`RecordId`] is the last member of a line. For a change it is written directly, which is faster than building it.
+    /// The [`RecordId`] is the last member of a line.
     fn close_with_id(&self, out: &mut Vec<u8>, existing: Option<&RecordId>) {
         out.extend_from_slice(b",\"id\":\"");
-        if let Some(id) = existing {
-            write!(out, "{id}").expect(WRITTEN);
-        } else {
-            out.extend_from_slice(self.id.as_bytes());
-            out.push(b'/');
-            number(out, self.count + self.withheld);
-        }
+        self.records.write_id(out, existing);
         out.extend_from_slice(AFTER_ID);
     }
-}
-
-fn close_with(out: &mut Vec<u8>, position: &FeedPosition) {
-    out.extend_from_slice(b",\"position\":\"");
-    position.write(out).expect(WRITTEN);
-    out.extend_from_slice(if position.copy.is_some() { b"\",\"copying\":true}" } else { b"\"}" });
 }
 
 /// Writes the reader's position. Call it only between transactions.

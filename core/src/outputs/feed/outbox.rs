@@ -8,14 +8,17 @@ use bytes::Bytes;
 use hashbrown::HashMap;
 use serde::{Deserialize, Serialize};
 
+use super::avro::datum;
+pub use super::avro::schema::{AvroSchemas, SubjectSchema};
 use super::connect::{self, ConnectTable};
 use super::envelope::AFTER_ID;
+use super::format::FeedFormat;
 use super::output::{FeedOutput, LineKind, OutputLine, RecordId, RowLine};
 use super::position::FeedPosition;
 use super::topics::TopicNaming;
-use super::value::json;
+use super::value::member;
 use crate::common::catalog::TableVersion;
-use crate::common::tables::TableFilter;
+use crate::common::tables::{TableFilter, TableName};
 
 /// How far a feed has been sent to its sink. Brokers and the site's Raft group store it as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,7 +66,7 @@ pub struct PartlySent {
 
 /// The topics and format of a feed's messages. Topics are templates in which `{instance}` and `{feed}` are
 /// already filled in.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Routing {
     /// The topic for rows. It may contain `{schema}` and `{table}`.
     pub topic: String,
@@ -74,6 +77,8 @@ pub struct Routing {
     pub is_kafka: bool,
     /// Each key and value goes with its schema for Kafka Connect.
     pub has_schema: bool,
+    /// The format in which the reader encodes the lines.
+    pub format: FeedFormat,
 }
 
 /// One message for a sink.
@@ -87,6 +92,8 @@ pub struct QueueMessage {
     pub value: Option<Bytes>,
     /// Names the position and the row, in less than 255 bytes. It stays the same when the message is sent again.
     pub id: String,
+    /// If it is set, the key and the value are Avro in place of JSON, and still lack the ids of these schemas.
+    pub schemas: Option<Arc<AvroSchemas>>,
 }
 
 /// Messages that are sent together.
@@ -114,8 +121,9 @@ struct TableRoute {
     /// Keeps the table alive, because its address is the key of this route and must not be reused.
     _table: Arc<TableVersion>,
     topic: Arc<str>,
-    /// The members that end each key where other tables share the topic, with the closing brace.
-    key_ending: Option<Vec<u8>>,
+    /// Where other tables share the topic, how many bytes are cut from the end of each key, and what is appended instead.
+    key_ending: Option<(usize, Vec<u8>)>,
+    avro: Option<Arc<AvroSchemas>>,
     connect: Option<ConnectTable>,
 }
 
@@ -182,11 +190,14 @@ impl Outbox {
             let message = |topic: &Option<Arc<str>>, id: String, with_schema: fn(&[u8]) -> Bytes| {
                 let topic = topic.clone()?;
                 let value = if has_schema { with_schema(&line) } else { line.clone() };
-                Some(QueueMessage { topic, key: None, value: Some(value), id })
+                Some(QueueMessage { topic, key: None, value: Some(value), id, schemas: None })
             };
             let (message, has_tombstone, reaches) = match kind {
                 LineKind::Row(row) => {
-                    let has_tombstone = self.routing.is_kafka && row.deletes && row.key.is_some();
+                    let has_tombstone = self.routing.is_kafka
+                        && self.routing.format.has_tombstones()
+                        && row.deletes
+                        && row.key.is_some();
                     (Some(self.row(&row, &bytes, line)), has_tombstone, ProgressAfterLine::Record(row.id))
                 }
                 LineKind::Statement(id) => {
@@ -227,14 +238,15 @@ impl Outbox {
         let route = self.routes.entry(Arc::as_ptr(&row.table).addr());
         let route = route.or_insert_with(|| self.routing.route(&row.table, &self.feeds));
         let key = row.key.clone().map(|key| match &route.key_ending {
-            Some(ending) => [&bytes[key.start..key.end - 1], &ending[..]].concat().into(),
+            Some((cut, ending)) => [&bytes[key.start..key.end - cut], &ending[..]].concat().into(),
             None => bytes.slice(key),
         });
         let (key, value) = match &route.connect {
             Some(connect) => (key.map(|key| connect.key(&key)), connect.value(&line)),
             None => (key, line),
         };
-        QueueMessage { topic: route.topic.clone(), key, value: Some(value), id: row.id.to_string() }
+        let (topic, schemas) = (route.topic.clone(), route.avro.clone());
+        QueueMessage { topic, key, value: Some(value), id: row.id.to_string(), schemas }
     }
 
     /// Returns the first `lines` waiting lines as a batch. They stay in the outbox until they are
@@ -293,7 +305,10 @@ fn renew_ids_of_existing_rows(output: &mut FeedOutput, moves: u64) {
             && let RecordId::Existing(hash) = row.id
         {
             row.id = RecordId::Existing(hash ^ u128::from(moves));
-            let (id, end) = (row.id.to_string(), line.bytes.end - AFTER_ID.len());
+            // In Avro, nothing follows the id.
+            let after_id =
+                if output.bytes[..line.bytes.end].ends_with(AFTER_ID) { AFTER_ID.len() } else { 0 };
+            let (id, end) = (row.id.to_string(), line.bytes.end - after_id);
             output.bytes[end - id.len()..end].copy_from_slice(id.as_bytes());
         }
     }
@@ -303,20 +318,40 @@ fn renew_ids_of_existing_rows(output: &mut FeedOutput, moves: u64) {
 const TABLE_IN_KEY: [&str; 2] = ["__db", "__table"];
 
 impl Routing {
+    /// The topic for the rows of a table. For `feeds`, see [`Outbox::for_tables`].
+    pub fn topic_of(&self, table: &TableName, feeds: &[TableFilter]) -> String {
+        self.naming(feeds).topic_of(table).name
+    }
+
+    fn naming<'a>(&'a self, feeds: &'a [TableFilter]) -> TopicNaming<'a> {
+        TopicNaming { template: &self.topic, is_kafka: self.is_kafka, feeds }
+    }
+
     fn route(&self, table: &Arc<TableVersion>, feeds: &[TableFilter]) -> TableRoute {
-        let topic =
-            TopicNaming { template: &self.topic, is_kafka: self.is_kafka, feeds }.topic_of(&table.name);
-        let key_ending = topic.is_shared.then(|| {
-            let mut ending = Vec::new();
-            for (member, name) in TABLE_IN_KEY.into_iter().zip([&table.name.schema, &table.name.table]) {
-                ending.extend_from_slice(format!(",\"{member}\":").as_bytes());
-                json(&mut ending, name.as_str());
-            }
-            ending.push(b'}');
-            ending
-        });
+        let topic = self.naming(feeds).topic_of(&table.name);
+        let key_ending = topic.is_shared.then(|| self.key_ending(&table.name)).flatten();
         let more_in_key: &[&str] = if topic.is_shared { &TABLE_IN_KEY } else { &[] };
         let connect = self.has_schema.then(|| ConnectTable::new(&topic.name, table, more_in_key));
-        TableRoute { _table: table.clone(), topic: topic.name.into(), key_ending, connect }
+        let avro = (self.format == FeedFormat::Avro)
+            .then(|| Arc::new(AvroSchemas::new(&topic.name, table, more_in_key)));
+        TableRoute { _table: table.clone(), topic: topic.name.into(), key_ending, avro, connect }
+    }
+
+    /// See [`TableRoute::key_ending`].
+    fn key_ending(&self, table: &TableName) -> Option<(usize, Vec<u8>)> {
+        let (names, mut ending) = ([table.schema.as_str(), table.table.as_str()], Vec::new());
+        match self.format {
+            // Its keys always name their table.
+            FeedFormat::Maxwell => None,
+            FeedFormat::Avro => {
+                names.iter().for_each(|name| datum::bytes(&mut ending, name.as_bytes()));
+                Some((0, ending))
+            }
+            FeedFormat::Debezium | FeedFormat::Canal => {
+                TABLE_IN_KEY.into_iter().zip(names).for_each(|(key, name)| member(&mut ending, key, name));
+                ending.push(b'}');
+                Some((1, ending))
+            }
+        }
     }
 }

@@ -94,7 +94,8 @@ fn output() -> FeedOutput {
 
 fn messages(topic: &str, has_schema: bool, moves: u64) -> Vec<QueueMessage> {
     let (statements, ends) = (Some("ddl".into()), Some("ends".into()));
-    let routing = Routing { topic: topic.into(), statements, ends, is_kafka: true, has_schema };
+    let routing =
+        Routing { topic: topic.into(), statements, ends, is_kafka: true, has_schema, ..Routing::default() };
     let progress = SinkProgress { moves, position: position(), partly: None };
     let mut outbox =
         Outbox::new(routing, 7, progress, BTreeSet::new()).for_tables(vec![TableFilter::new(["d.*"])]);

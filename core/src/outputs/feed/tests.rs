@@ -1,6 +1,7 @@
 //! Tests the feed engine on the changes of a table `d.t`, with a reader that may disconnect at any line.
 
 mod encoders;
+mod formats;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -460,7 +461,7 @@ proptest! {
     #[test]
     fn messages_come_once_from_any_progress_that_was_committed(cuts in prop::collection::vec(1..5_usize, 12)) {
         let frames = || (1..=3).map(|number| changes(number, &[(None, row(1, "a")), (row(1, "a"), row(2, "a"))], &mut Ledger::default()));
-        let routing = Routing { topic: "{schema} {table}".into(), statements: None, ends: None, is_kafka: true, has_schema: false };
+        let routing = Routing { topic: "{schema} {table}".into(), is_kafka: true, ..Routing::default() };
         let (mut progress, mut sent) = (SinkProgress { moves: 0, position: start(None), partly: None }, Vec::new());
         for cut in cuts {
             let mut outbox = Outbox::new(routing.clone(), 7, progress.clone(), ["0-7-2/3".to_owned()].into());

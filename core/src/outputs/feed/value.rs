@@ -1,6 +1,7 @@
 //! Encodes column values as JSON for feeds. The encoding follows the defaults of Debezium's MySQL connector,
 //! but never loses precision. `docs/reference/types.md` lists each type.
 
+use std::borrow::Cow;
 use std::io::Write as _;
 
 use base64::engine::general_purpose::STANDARD;
@@ -26,6 +27,32 @@ pub(super) fn number(out: &mut Vec<u8>, number: impl itoa::Integer) {
 
 pub(super) fn json(out: &mut Vec<u8>, value: &(impl serde::Serialize + ?Sized)) {
     serde_json::to_writer(out, value).expect(WRITTEN);
+}
+
+/// Appends a member, with a comma before it. The name must need no escaping.
+pub(super) fn member(out: &mut Vec<u8>, name: &str, value: &(impl serde::Serialize + ?Sized)) {
+    write!(out, ",\"{name}\":").expect(WRITTEN);
+    json(out, value);
+}
+
+/// The bytes of a value, which MariaDB stores compressed in some columns.
+#[inline]
+pub(super) fn unpacked<'a>(stored: &'a [u8], column: &Column) -> Result<Cow<'a, [u8]>, Malformed> {
+    if !matches!(column.type_code, image::BLOB_COMPRESSED | image::VARCHAR_COMPRESSED) {
+        return Ok(Cow::Borrowed(stored));
+    }
+    unpack_column(stored).map(Cow::from).ok_or(Malformed::Short { what: "compressed value" })
+}
+
+/// The text, with U+FFFD for the characters that cannot be converted. It is for formats that have no other form for them.
+pub(super) fn nearest_text(collation: u16, bytes: &[u8]) -> Cow<'_, str> {
+    column_text::of_value(collation, bytes).unwrap_or_else(|| column_text::approximate(collation, bytes))
+}
+
+/// A DATETIME as milliseconds since 1970, or as microseconds if its column has more than three decimals.
+pub(super) fn datetime_number(days: i64, clock_us: i64, decimals: u8) -> i64 {
+    let us = days * SECONDS_A_DAY * 1_000_000 + clock_us;
+    if decimals <= 3 { us.div_euclid(1_000) } else { us }
 }
 
 /// Appends a value of the column, whose bytes have this form.
@@ -59,23 +86,21 @@ pub(super) fn write(
         Value::DateTime { year, month, day, hour, minute, second, micros, decimals } => {
             match days_since_1970(year, month, day) {
                 Some(days) => {
-                    let us = (days * SECONDS_A_DAY + clock_s(hour.into(), minute, second)) * 1_000_000
-                        + i64::from(micros);
-                    number(out, if decimals <= 3 { us.div_euclid(1_000) } else { us });
+                    let clock_us = clock_s(hour.into(), minute, second) * 1_000_000 + i64::from(micros);
+                    number(out, datetime_number(days, clock_us, decimals));
                 }
                 None => as_printed(out),
             }
         }
         Value::Timestamp { seconds: 0, micros: 0, .. } | Value::Enum(_) | Value::Set(_) => as_printed(out),
-        Value::Timestamp { seconds, micros, decimals } => timestamp(out, seconds, micros, decimals),
+        Value::Timestamp { seconds, micros, decimals } => {
+            out.push(b'"');
+            timestamp_text(out, seconds, micros, decimals);
+            out.push(b'"');
+        }
         Value::Bit(bits) if column.meta == 1 => json(out, &(bits != [0])),
         Value::Bit(bits) => base64(out, &bits.iter().rev().copied().collect::<Vec<_>>(), 0),
-        Value::Bytes(packed)
-            if matches!(column.type_code, image::BLOB_COMPRESSED | image::VARCHAR_COMPRESSED) =>
-        {
-            bytes(out, &unpack_column(packed).ok_or(Malformed::Short { what: "compressed value" })?, form)?;
-        }
-        Value::Bytes(plain) => bytes(out, plain, form)?,
+        Value::Bytes(stored) => bytes(out, &unpacked(stored, column)?, form)?,
     }
     Ok(())
 }
@@ -110,7 +135,7 @@ fn bytes(out: &mut Vec<u8>, bytes: &[u8], form: BytesForm) -> Result<(), Malform
 }
 
 /// Appends a JSON string. Most strings need no escaping, which a vectorized check detects quickly.
-fn string(out: &mut Vec<u8>, text: &str) {
+pub(super) fn string(out: &mut Vec<u8>, text: &str) {
     if text.bytes().fold(false, |any, byte| any | (byte < b' ') | (byte == b'"') | (byte == b'\\')) {
         return json(out, text);
     }
@@ -145,17 +170,18 @@ fn geometry(out: &mut Vec<u8>, bytes: &[u8], is_point: bool) {
     out.push(b'}');
 }
 
-fn clock_s(hours: u16, minutes: u8, seconds: u8) -> i64 {
+pub(super) fn clock_s(hours: u16, minutes: u8, seconds: u8) -> i64 {
     i64::from(hours) * 3_600 + i64::from(minutes) * 60 + i64::from(seconds)
 }
 
-fn timestamp(out: &mut Vec<u8>, seconds: u32, micros: u32, decimals: u8) {
+/// Appends the time in ISO 8601, without quotes.
+pub(super) fn timestamp_text(out: &mut Vec<u8>, seconds: u32, micros: u32, decimals: u8) {
     let ((year, month, day), clock) = (civil_date(seconds / 86_400), seconds % 86_400);
     let (hour, minute, second) = (clock / 3_600, clock / 60 % 60, clock % 60);
-    write!(out, "\"{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}").expect(WRITTEN);
+    write!(out, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}").expect(WRITTEN);
     if (1..=6).contains(&decimals) {
         let (digits, width) = (micros / 10_u32.pow(6 - u32::from(decimals)), usize::from(decimals));
         write!(out, ".{digits:0width$}").expect(WRITTEN);
     }
-    out.extend_from_slice(b"Z\"");
+    out.push(b'Z');
 }

@@ -6,20 +6,21 @@
 //!
 //! The hash `weft:CLUSTER:{FEED}` has the fields `progress`, `fence` and `epoch`. `fence` counts takeovers,
 //! and a script from an earlier owner is refused. The braces are part of the name. In a Redis Cluster they
-//! put the hash into the same slot as the streams whose names contain `{FEED}`. Redirections are not
-//! followed, so the URL must name that slot's node.
+//! put the hash into the same slot as the streams whose names contain `{FEED}`.
+
+mod connection;
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
-use redis::aio::MultiplexedConnection;
-use redis::{AsyncConnectionConfig, Cmd, ErrorKind, FromRedisValue, RedisConnectionInfo, RedisError};
+use redis::Cmd;
 
-use crate::error::{Broker, SinkError};
-use crate::socket::{self, ShutdownOnDrop};
+use crate::error::SinkError;
 use crate::url::SinkUrl;
 use crate::{Message, Publisher, SinkOptions, timeout_for};
+use connection::RedisConnection;
 
 /// The eviction policy can be changed while Redis runs, so it is read again before a batch when it is this old.
 const POLICY_VALID_FOR: Duration = Duration::from_secs(1);
@@ -65,13 +66,25 @@ end
 redis.call('HSET', KEYS[1], 'progress', ARGV[3])
 return {'done', ''}";
 
+/// The script that tests the permissions without changing anything. Its keys are the hash and then the streams. Deleting an
+/// entry that cannot exist counts as a write, which a replica refuses.
+const CHECK_ACCESS: &str = "
+local needed = {{'HINCRBY', KEYS[1], 'f', 1}, {'HSET', KEYS[1], 'f', 1}, {'HGET', KEYS[1], 'f'}, {'HMGET', KEYS[1], 'f'}}
+for place = 2, #KEYS do
+    redis.call('TYPE', KEYS[place])
+    redis.call('XDEL', KEYS[place], '0-0')
+    needed[#needed + 1] = {'XADD', KEYS[place], '*', 'f', 1}
+end
+for _, command in ipairs(needed) do
+    if redis.REDIS_VERSION and not redis.acl_check_cmd(unpack(command)) then
+        return redis.error_reply('NOPERM this user may not run ' .. command[1] .. ' on ' .. command[2])
+    end
+end
+return 1";
+
 pub(crate) struct RedisPublisher {
-    broker: Broker,
-    connection: MultiplexedConnection,
-    _hangup: ShutdownOnDrop,
+    connection: RedisConnection,
     timeout: Duration,
-    hash: String,
-    feed: String,
     epoch: u64,
     /// This is 0 before `recover`. Redis never stores that value.
     fence: u64,
@@ -88,37 +101,13 @@ impl RedisPublisher {
         epoch: u64,
         timeout: Duration,
     ) -> Result<Self, SinkError> {
-        let broker = Broker::at(url);
-        let hash = format!("weft:{}:{{{}}}", options.cluster, options.feed);
-        let mut login =
-            RedisConnectionInfo::default().set_db(url.path.parse().unwrap_or(0)).set_skip_set_lib_name();
-        if let Some(user) = &url.user {
-            // A user without a password still has to log in, or would be taken for `default`.
-            login = login.set_username(user).set_password("");
-        }
-        if let Some(password) = &url.password {
-            login = login.set_password(password);
-        }
-        let (socket, hangup) =
-            broker.within(timeout, socket::open(url, options.ca.as_deref(), &broker)).await??;
-        let config = AsyncConnectionConfig::new().set_response_timeout(None);
-        let opened =
-            broker.within(timeout, MultiplexedConnection::new_with_config(&login, socket, config)).await?;
-        let (connection, driver) = opened.map_err(|error| failure(&error, &broker, &hash, &options.feed))?;
-        // Ends when the connection does.
-        tokio::spawn(driver);
-        let feed = options.feed.clone();
-        let progress = String::new();
+        let connection = RedisConnection::open(url, options, timeout).await?;
         Ok(RedisPublisher {
-            broker,
             connection,
-            _hangup: hangup,
             timeout,
-            hash,
-            feed,
             epoch,
             fence: 0,
-            progress,
+            progress: String::new(),
             policy_read_at: None,
         })
     }
@@ -131,18 +120,18 @@ impl RedisPublisher {
         }
         let mut command = redis::cmd("INFO");
         command.arg("memory");
-        let info: String = self.ask(&command, self.timeout).await?;
+        let info: String = self.connection.ask(&command, self.timeout).await?;
         match info.lines().find_map(|line| line.strip_prefix("maxmemory_policy:")) {
             Some(policy) if policy.starts_with("allkeys") => {
-                return Err(self.broker.stopped(format!(
+                return Err(self.connection.broker.stopped(format!(
                     "has the maxmemory-policy {}, which deletes streams with unread entries when memory is short. \
                      Run `CONFIG SET maxmemory-policy noeviction`, and set the same in redis.conf",
-                    self.broker.quote(policy)
+                    self.connection.broker.quote(policy)
                 )));
             }
             None if self.policy_read_at.is_none() => {
                 tracing::warn!(
-                    feed = self.feed,
+                    feed = self.connection.options.feed,
                     "Redis does not report its eviction policy. Make sure that it never evicts streams"
                 );
             }
@@ -155,8 +144,10 @@ impl RedisPublisher {
     async fn take_over(&mut self) -> Result<Option<String>, SinkError> {
         self.require_no_eviction().await?;
         let mut script = redis::cmd("EVAL");
-        script.arg(TAKE_OVER).arg(1).arg(&self.hash).arg(self.epoch);
-        let (fence, progress): (u64, Option<String>) = self.ask(&script, self.timeout).await?;
+        script.arg(TAKE_OVER).arg(1).arg(&self.connection.hash).arg(self.epoch);
+        let (fence, progress): (u64, Option<String>) = self.connection.ask(&script, self.timeout).await?;
+        // A cluster may have redirected the script to a node with another policy.
+        self.policy_read_at = self.policy_read_at.filter(|_| !self.connection.was_redirected);
         (self.fence, self.progress) = (fence, progress.clone().unwrap_or_default());
         Ok(progress)
     }
@@ -164,8 +155,9 @@ impl RedisPublisher {
     async fn append(&mut self, messages: &[Message], progress: &str) -> Result<(), SinkError> {
         self.require_no_eviction().await?;
         let (script, bytes) = self.script_for(messages, progress);
-        let (outcome, detail): (String, String) = self.ask(&script, timeout_for(self.timeout, bytes)).await?;
-        let (broker, hash) = (&self.broker, &self.hash);
+        let (outcome, detail): (String, String) =
+            self.connection.ask(&script, timeout_for(self.timeout, bytes)).await?;
+        let (broker, hash) = (&self.connection.broker, &self.connection.hash);
         match outcome.as_str() {
             "done" => {
                 progress.clone_into(&mut self.progress);
@@ -189,7 +181,7 @@ impl RedisPublisher {
     /// is small compared with a batch, so no retry is needed if Redis has flushed its scripts.
     fn script_for(&self, messages: &[Message], progress: &str) -> (Cmd, usize) {
         let entries = || messages.iter().filter_map(|message| Some((message, message.value.as_deref()?)));
-        let (mut keys, mut places, mut bytes) = (vec![self.hash.as_str()], HashMap::new(), 0);
+        let (mut keys, mut places, mut bytes) = (vec![self.connection.hash.as_str()], HashMap::new(), 0);
         for (message, value) in entries() {
             places.entry(&*message.topic).or_insert_with(|| {
                 keys.push(&message.topic);
@@ -206,9 +198,14 @@ impl RedisPublisher {
         (script, bytes)
     }
 
-    async fn ask<T: FromRedisValue>(&mut self, command: &Cmd, timeout: Duration) -> Result<T, SinkError> {
-        let answer = self.broker.within(timeout, command.query_async(&mut self.connection)).await?;
-        answer.map_err(|error| failure(&error, &self.broker, &self.hash, &self.feed))
+    async fn try_access(&mut self, streams: &[Arc<str>]) -> Result<(), SinkError> {
+        let mut script = redis::cmd("EVAL");
+        script.arg(CHECK_ACCESS).arg(1 + streams.len()).arg(&self.connection.hash);
+        for stream in streams {
+            script.arg(&**stream);
+        }
+        self.connection.ask::<u8>(&script, self.timeout).await?;
+        self.require_no_eviction().await
     }
 }
 
@@ -224,46 +221,8 @@ impl Publisher for RedisPublisher {
     ) -> BoxFuture<'a, Result<(), SinkError>> {
         Box::pin(self.append(messages, progress))
     }
-}
 
-fn failure(error: &RedisError, broker: &Broker, hash: &str, feed: &str) -> SinkError {
-    let detail = error.detail().unwrap_or_default();
-    let said = match error.code() {
-        Some(code) => broker.quote(format!("{code} {detail}")),
-        None => broker.quote(error),
-    };
-    let advice = match (error.kind(), error.code().unwrap_or_default()) {
-        (ErrorKind::Io, _) => return broker.lost(error),
-        (ErrorKind::AuthenticationFailed, _) | (_, "NOAUTH" | "WRONGPASS") => {
-            return broker.wrong_login(said);
-        }
-        // Before the login, Redis takes only short commands.
-        _ if detail.contains("unauthenticated") => return broker.wrong_login(said),
-        _ if detail.contains("invalid bulk length") => {
-            return broker
-                .refused(None, "rejected a message as too large: raise proto-max-bulk-len in Redis");
-        }
-        (_, "LOADING" | "BUSY" | "TRYAGAIN" | "CLUSTERDOWN" | "MASTERDOWN" | "NOREPLICAS" | "ASK") => {
-            return broker.unreachable(format!("is temporarily not accepting writes ({said})"));
-        }
-        _ if detail.contains("max number of clients") => {
-            return broker.unreachable(format!("is busy ({said})"));
-        }
-        (ErrorKind::Parse, _) => "check that the sink's url points to a Redis server, and use rediss:// if \
-             that server requires TLS"
-            .to_owned(),
-        (_, "OOM") => "trim the streams (XTRIM), or raise maxmemory in Redis".to_owned(),
-        (_, "READONLY") => "set the sink's url to the Redis primary".to_owned(),
-        (_, "MOVED") => format!("in a Redis Cluster, set the sink's url to the node that holds {hash}"),
-        (_, "CROSSSLOT") => format!("in a Redis Cluster, the name of each stream must contain {{{feed}}}"),
-        (_, "WRONGTYPE") => format!("delete the key {hash}, because Weft needs it to be a hash"),
-        _ if error.code() == Some("NOPERM") || detail.contains("user executing the script") => {
-            format!(
-                "grant the user +info +eval +hincrby +hset +hget +hmget +type +xadd +xdel on {hash} and the \
-                 streams"
-            )
-        }
-        _ => "check the Redis log".to_owned(),
-    };
-    broker.stopped(format!("rejected a command ({said}): {advice}"))
+    fn check_access<'a>(&'a mut self, topics: &'a [Arc<str>]) -> BoxFuture<'a, Result<(), SinkError>> {
+        Box::pin(self.try_access(topics))
+    }
 }
