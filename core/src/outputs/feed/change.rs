@@ -78,6 +78,16 @@ pub struct RowImage<'a> {
 }
 
 impl<'a> RowImage<'a> {
+    /// The row in the binlog's format.
+    pub fn bytes(self) -> &'a [u8] {
+        self.bytes
+    }
+
+    /// Whether NULL in a generated column may stand for a value that the server did not log.
+    pub fn omits_generated(self) -> bool {
+        self.omits_generated
+    }
+
     /// Every column in the table's order, with its value. The value is `None` if the column is internal to the server, or
     /// if the binlog does not say what it holds.
     #[inline]

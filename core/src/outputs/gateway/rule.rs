@@ -1,0 +1,215 @@
+//! The rules that say which rows a client may read or write, and how its claims are filled into them.
+
+use serde_json::Value;
+
+use super::claims::{Claims, RENEWED_CLAIMS};
+use super::condition::{BoundCondition, column_of, comparand_of, typed};
+use super::error::GatewayError;
+use crate::common::catalog::{Column, TableVersion, is_same_column};
+use crate::common::tables::TableName;
+use crate::transport::filter::transform::condition::ConditionError;
+use crate::transport::filter::transform::parse::{
+    ComparisonOperator, ConditionDialect, Expr, Literal, Operand, ParseError, Subquery, parse,
+};
+
+/// The most values in a claim that is a list, and in the result of a membership subquery.
+pub const MEMBER_VALUES_MAX: usize = 1_000;
+
+/// The result of a membership subquery, as the texts that shapes have. `None` is NULL.
+pub type MemberValues = Vec<Option<String>>;
+
+/// A read or write rule. It is `public`, or a condition on a row and the claims of a token.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AccessRule(Option<Expr<Operand>>);
+
+impl AccessRule {
+    /// # Errors
+    /// The text is neither `public` nor a condition.
+    pub fn parse(text: &str) -> Result<AccessRule, ParseError> {
+        if text.trim() == "public" {
+            return Ok(AccessRule(None));
+        }
+        let expr = parse(text, ConditionDialect::Gateway)?;
+        match renewed_claim(&expr) {
+            Some(name) => {
+                let cause = format!("a rule cannot use ${name}, which changes whenever a token is renewed");
+                Err(ParseError { at: 1, cause })
+            }
+            None => Ok(AccessRule(Some(expr))),
+        }
+    }
+
+    /// Whether the rule admits every row, and needs no token.
+    pub fn is_public(&self) -> bool {
+        self.0.is_none()
+    }
+
+    /// The columns of its own table that the rule names.
+    pub fn columns(&self) -> Vec<String> {
+        self.0.as_ref().map(named_columns).unwrap_or_default()
+    }
+
+    /// The columns that the rule compares by `=` or `IN`.
+    pub fn equality_columns(&self) -> Vec<String> {
+        self.0.as_ref().map(equality_columns).unwrap_or_default()
+    }
+
+    /// The rule's subqueries, from left to right.
+    pub fn memberships(&self) -> Vec<&Subquery> {
+        let mut found = Vec::new();
+        if let Some(expr) = &self.0 {
+            expr.for_each_value(&mut |operand| {
+                if let Operand::Subquery(subquery) = operand {
+                    found.push(&**subquery);
+                }
+            });
+        }
+        found
+    }
+
+    pub fn membership_tables(&self) -> Vec<TableName> {
+        self.memberships().into_iter().map(|subquery| subquery.table.clone()).collect()
+    }
+
+    /// # Errors
+    /// The rule needs a token, and the client has none.
+    pub fn require_token(&self, claims: &Claims) -> Result<(), GatewayError> {
+        if claims.is_anonymous() && !self.is_public() { Err(GatewayError::Unauthorized) } else { Ok(()) }
+    }
+
+    /// Fills in the claims, and the results of the rule's [subqueries](AccessRule::memberships) in their order.
+    ///
+    /// # Errors
+    /// There is no token, a claim is missing or has the wrong type, or the table lacks a column of the rule.
+    pub fn bind(
+        &self,
+        table: &TableVersion,
+        claims: &Claims,
+        members: &[MemberValues],
+    ) -> Result<BoundCondition, GatewayError> {
+        self.require_token(claims)?;
+        bind(self.0.as_ref().unwrap_or(&Expr::All(Vec::new())), table, claims, members)
+    }
+
+    /// # Errors
+    /// No token could make the rule fit the table.
+    pub fn check(&self, table: &TableVersion) -> Result<(), ConditionError> {
+        self.0.as_ref().map_or(Ok(()), |expr| check(expr, table))
+    }
+}
+
+/// Fills the claims into the condition of a subquery. `table` is the membership table.
+///
+/// # Errors
+/// See [`AccessRule::bind`].
+pub fn bind_subquery(
+    subquery: &Subquery,
+    table: &TableVersion,
+    claims: &Claims,
+) -> Result<BoundCondition, GatewayError> {
+    bind(&subquery.condition, table, claims, &[])
+}
+
+fn renewed_claim(expr: &Expr<Operand>) -> Option<&'static str> {
+    let mut found = None;
+    expr.for_each_value(&mut |operand| {
+        found = found.or(match operand {
+            Operand::Variable(path) | Operand::List(path) => {
+                RENEWED_CLAIMS.into_iter().find(|name| path.first().is_some_and(|first| first == name))
+            }
+            Operand::Subquery(subquery) => renewed_claim(&subquery.condition),
+            Operand::Literal(_) => None,
+        });
+    });
+    found
+}
+
+/// Checks the columns and literals of a condition.
+pub(super) fn check(expr: &Expr<Operand>, table: &TableVersion) -> Result<(), ConditionError> {
+    let literals = expr.substitute(&mut |_, operand| match operand {
+        Operand::Literal(literal) => Ok::<_, ConditionError>(vec![literal.clone()]),
+        _ => Ok(vec![Literal::Null]),
+    })?;
+    BoundCondition::new(literals, table).map(drop)
+}
+
+pub(super) fn add_name(names: &mut Vec<String>, name: &str) {
+    if !names.iter().any(|known| is_same_column(known, name)) {
+        names.push(name.to_owned());
+    }
+}
+
+pub(super) fn named_columns(expr: &Expr<Operand>) -> Vec<String> {
+    let mut names = Vec::new();
+    expr.for_each_column(&mut |name| add_name(&mut names, name));
+    names
+}
+
+pub(super) fn equality_columns(expr: &Expr<Operand>) -> Vec<String> {
+    let mut names = Vec::new();
+    match expr {
+        Expr::All(list) | Expr::Any(list) => {
+            list.iter().flat_map(equality_columns).for_each(|name| add_name(&mut names, &name));
+        }
+        Expr::Compare(name, ComparisonOperator::Equal, _) | Expr::In(name, _) => names.push(name.clone()),
+        Expr::Not(_) | Expr::IsNull(_) | Expr::Compare(..) => {}
+    }
+    names
+}
+
+fn bind(
+    expr: &Expr<Operand>,
+    table: &TableVersion,
+    claims: &Claims,
+    members: &[MemberValues],
+) -> Result<BoundCondition, GatewayError> {
+    // The cause could name a hidden column.
+    let unfit = || GatewayError::Unavailable(format!("a rule does not fit the table {}", table.name));
+    let mut members = members.iter();
+    let literals = expr.substitute(&mut |name, operand| {
+        let column = column_of(table, name).map_err(|_| unfit())?;
+        match operand {
+            Operand::Literal(literal) => Ok(vec![literal.clone()]),
+            Operand::Variable(path) => {
+                let value = claims.get(path).and_then(|value| claim_value(column, value));
+                value.map(|value| vec![value]).ok_or_else(|| wrong_claim(path))
+            }
+            Operand::List(path) => {
+                let list = claims.get(path).and_then(Value::as_array).ok_or_else(|| wrong_claim(path))?;
+                require_few(list.len())?;
+                list.iter().map(|value| claim_value(column, value).ok_or_else(|| wrong_claim(path))).collect()
+            }
+            Operand::Subquery(_) => {
+                let values = members.next().ok_or_else(unfit)?;
+                require_few(values.len())?;
+                Ok(values.iter().map(|value| value.clone().map_or(Literal::Null, Literal::Text)).collect())
+            }
+        }
+    })?;
+    BoundCondition::new(literals, table).map_err(|_| unfit())
+}
+
+/// Returns `None` if the value does not fit the column.
+fn claim_value(column: &Column, value: &Value) -> Option<Literal> {
+    let literal = match value {
+        Value::String(text) => typed(column, Literal::Text(text.clone())),
+        Value::Number(number) => Literal::number(&number.to_string())?,
+        Value::Bool(flag) => Literal::Number(u8::from(*flag).to_string()),
+        Value::Null | Value::Array(_) | Value::Object(_) => return None,
+    };
+    comparand_of(column, &literal).map(|_| literal)
+}
+
+fn wrong_claim(path: &[String]) -> GatewayError {
+    GatewayError::Forbidden(format!("the token's claim {} is missing or has the wrong type", path.join(".")))
+}
+
+fn require_few(count: usize) -> Result<(), GatewayError> {
+    if count > MEMBER_VALUES_MAX { Err(too_many_values()) } else { Ok(()) }
+}
+
+pub(super) fn too_many_values() -> GatewayError {
+    GatewayError::Forbidden(format!(
+        "a list in the table's rule has more than {MEMBER_VALUES_MAX} values for this user"
+    ))
+}
