@@ -3,6 +3,7 @@
 
 mod alerts;
 mod apply;
+mod apps;
 mod args;
 mod audit;
 mod binlog;

@@ -50,7 +50,9 @@ fn render(report: &StatusReport) -> Lines {
     ));
     nodes(&mut out, &report.nodes);
     sources(&mut out, &report.sources);
-    if !report.channels.is_empty() || report.feeds.is_empty() && report.archives.is_empty() {
+    if !report.channels.is_empty()
+        || report.feeds.is_empty() && report.archives.is_empty() && report.apps.is_empty()
+    {
         channels(&mut out, &report.channels);
     }
     reasons_of_nodes(&mut out, &report.nodes);
@@ -64,6 +66,10 @@ fn render(report: &StatusReport) -> Lines {
     if !report.archives.is_empty() {
         out.gap();
         super::binlog::archives(&mut out, &report.archives);
+    }
+    if !report.apps.is_empty() {
+        out.gap();
+        super::apps::apps(&mut out, &report.apps);
     }
     out
 }

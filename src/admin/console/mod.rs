@@ -76,6 +76,7 @@ const ASSETS: &[Asset] = &assets! {
     "machine.js": SCRIPT,
     "channel-form.js": SCRIPT,
     "patterns.js": SCRIPT,
+    "app.js": SCRIPT,
     "homes.js": SCRIPT,
     "switchover.js": SCRIPT,
 };

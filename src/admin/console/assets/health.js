@@ -87,6 +87,7 @@ export function findings(report, copies = []) {
     report.channels.filter((one) => !away.includes(one.to)).map((one) => ofDirection(report, one, away, copies)),
     report.channels.map(({ name, verify }) => verify?.load_needed && finding("note", `Continuous comparison of ${name} is behind schedule`, `To finish in time, set verify.load = "${verify.load_needed}%".`, pageOf("channel", name))),
     feedsOf(report).flatMap((feed) => ofFeed(report, feed, away)),
+    (report.apps ?? []).flatMap((app) => ofApp(report, app)),
     sites(report).flatMap(ofSite),
   ];
   const order = ["bad", "warn", "note"];
@@ -148,6 +149,17 @@ function ofFeed(report, feed, away) {
     return isLate(feed) && finding("warn", `${name} to ${feed.to} is ${duration(feed.lag_ms)} behind`, null, link);
   };
   return [own(), late.length > 0 && finding("warn", `${name} has ${many(late.length, "reader")} far behind`, `${late[0].who} at ${late[0].address} is ${duration(late[0].lag_ms)} behind.`, link)];
+}
+
+/** One application on one node. A database that is not read is reported as the cause instead. */
+function ofApp(report, app) {
+  const [name, link] = [`Application ${app.name} at ${app.node}`, pageOf("app", app.name)];
+  const broken = Object.keys(app.broken_tables);
+  if (!app.ready) return [!troubleOf(report, app.instance) && finding("bad", `${name} is not ready`, sentence(app.reason), link)];
+  return [
+    broken.length > 0 && finding("bad", `${name} cannot serve ${some(broken)}`, sentence(app.broken_tables[broken[0]]), link, broken.length),
+    isLate(app) && finding("warn", `${name} is ${duration(app.lag_ms)} behind`, null, link),
+  ];
 }
 
 function ofSite(site) {

@@ -1,6 +1,7 @@
 // Routes between pages, and draws the header.
 
 import { forgetToken, session } from "./api.js";
+import * as app from "./app.js";
 import * as audit from "./audit.js";
 import * as channel from "./channel.js";
 import * as configuration from "./configuration.js";
@@ -20,7 +21,7 @@ import * as switchover from "./switchover.js";
 import * as tables from "./tables.js";
 import * as verify from "./verify.js";
 
-const PAGES = { "": overview, channel, feed, settings, configuration, node, instance, conflicts, verify, audit, history, tables, homes, switchover };
+const PAGES = { "": overview, app, channel, feed, settings, configuration, node, instance, conflicts, verify, audit, history, tables, homes, switchover };
 /** The pages in the header. All others count as part of the overview. */
 const MAIN = ["", "history", "conflicts", "verify", "audit"];
 const parts = Object.fromEntries(["top", "alarm", "main"].map((id) => [id, document.getElementById(id)]));

@@ -1,6 +1,7 @@
 // The overview: problems first, then channels, feeds and sites.
 
 import { ask, may } from "./api.js";
+import { applications } from "./app.js";
 import { keepAsking } from "./asking.js";
 import { refusal } from "./dialogs.js";
 import { h } from "./dom.js";
@@ -32,6 +33,7 @@ export function view() {
     held(report.channels),
     h("section", { "aria-labelledby": "channels" }, h("h2", { id: "channels" }, "Channels"), channels(report), may("admin") && h("p", { class: "links" }, h("a", { href: "#/settings" }, "Add a channel"), h("a", { href: "#/configuration" }, "Export the configuration"))),
     feedsOf(report).length > 0 && h("section", { "aria-labelledby": "feeds", key: "feeds" }, h("h2", { id: "feeds" }, "Feeds"), feedsOf(report).map((one) => feed(report, one))),
+    applications(report),
     homeMaps(),
     h("section", { "aria-labelledby": "sites" }, h("h2", { id: "sites" }, "Sites"), h("div", { class: "sites" }, sites(report).map((site) => card(report, site)))),
   ];
