@@ -19,7 +19,7 @@ use tokio_util::compat::{Compat, TokioAsyncReadCompatExt};
 use crate::socket::Socket;
 
 /// Logs in over `socket`.
-pub(super) async fn log_in(
+pub(crate) async fn log_in(
     socket: Box<dyn Socket>,
     login: AMQPUri,
     properties: ConnectionProperties,
