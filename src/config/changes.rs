@@ -40,6 +40,8 @@ pub enum ChangeExtent {
 pub struct Changes {
     pub channels: BTreeMap<String, ChangeExtent>,
     pub feeds: BTreeSet<String>,
+    /// See [`Deployment::changed_globals`](super::Deployment::changed_globals).
+    pub instances: BTreeSet<String>,
 }
 
 impl Changes {
@@ -56,7 +58,11 @@ impl Changes {
             Some((name, extent))
         });
         let feeds = section(new, "feeds").into_iter().filter(|(name, now)| old_feeds.get(name) != Some(now));
-        Changes { channels: channels.collect(), feeds: feeds.map(|(name, _)| name).collect() }
+        Changes {
+            channels: channels.collect(),
+            feeds: feeds.map(|(name, _)| name).collect(),
+            instances: BTreeSet::new(),
+        }
     }
 }
 

@@ -75,17 +75,18 @@ pub struct DatabaseCheck<'a> {
 }
 
 impl DatabaseCheck<'_> {
-    /// Returns the findings, with errors first. The databases are checked only if a channel, feed or home map
-    /// changes, or `is_forced` is set, so that a switch to another server does not wait for the one that has
+    /// Returns the findings, with errors first. The databases are checked only if a channel, feed, home map or global
+    /// instance changes, or `is_forced` is set, so that a switch to another server does not wait for the one that has
     /// failed.
     pub async fn findings(&self, changes: &[String], is_forced: bool) -> Vec<Finding<String>> {
         let mut keys = changes.iter().filter_map(|change| change.split(' ').nth(1));
+        let running = self.trial.current.get().neighbours.deployment.clone();
         let is_needed = is_forced
+            || !running.changed_globals(self.new).is_empty()
             || keys
                 .any(|key| ["channels.", "feeds.", "homes."].iter().any(|section| key.starts_with(section)));
         let mut findings = if is_needed { self.of_instances().await } else { Vec::new() };
-        if self.trial.current.get().neighbours.deployment.accounts.is_empty() && !self.new.accounts.is_empty()
-        {
+        if running.accounts.is_empty() && !self.new.accounts.is_empty() {
             findings.push(first_tokens());
         }
         findings.sort_by_key(|finding| finding.level);
@@ -107,6 +108,8 @@ impl DatabaseCheck<'_> {
                 }
             }
         }
+        let running = self.trial.current.get().neighbours.deployment.clone();
+        findings.extend(check::rerouted(&running, self.new, &facts).into_iter().map(Into::into));
         match timeout(self.patience, check::judge(self.new, None, &facts, self)).await {
             Ok(judged) => findings.extend(judged.into_iter().map(Into::into)),
             Err(_) => {

@@ -1,6 +1,6 @@
 //! Decides whether the errors of `weft check` prevent a configuration from being applied.
 //!
-//! Only the channels and feeds that the configuration adds or changes are judged, so an old error in one channel never
+//! Only the channels, feeds and global instances that the configuration adds or changes are judged, so an old error in one channel never
 //! blocks work on another.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,6 +33,9 @@ impl<'a> Review<'a> {
             let is_accepted = acceptance.codes.contains(&finding.code);
             let mut feeds = new.feeds.values().filter(|feed| changes.feeds.contains(&feed.name));
             let mut blocks = finding.level == Level::Error && feeds.any(|feed| finding.concerns_feed(feed));
+            let is_of_changed =
+                finding.instance.as_ref().is_some_and(|name| changes.instances.contains(name));
+            blocks |= finding.level == Level::Error && finding.channel.is_none() && is_of_changed;
             let open = |channel: &&Channel| finding.concerns(channel) && !finding.is_accepted_by(channel);
             for channel in new.channels.values().filter(open) {
                 blocks |=

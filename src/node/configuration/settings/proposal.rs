@@ -102,10 +102,12 @@ fn judge(present: &Deployment, before: &str, edit: &Edit) -> Result<Proposal, Co
         )));
     }
     // If the old configuration cannot be parsed, nothing is running, so any transition is safe.
+    let mut changes = Changes::between(before, &text);
     if let Ok(running) = Deployment::parse(&present.file, before) {
         running.check_transition(&new).map_err(unfit)?;
+        changes.instances = running.changed_globals(&new);
     }
-    Ok(Proposal { new, lines: difference(before, &text), changes: Changes::between(before, &text) })
+    Ok(Proposal { new, lines: difference(before, &text), changes })
 }
 
 #[cfg(test)]
