@@ -455,6 +455,51 @@ groups:
             422 means that a change or a table cannot be converted to feed lines. Fix what the response names, or skip the
             change by resuming at the position in the response. See docs/troubleshooting/feeds.md.
 
+  - name: weft-gateway
+    rules:
+      - alert: WeftGatewayTableUnavailable
+        expr: max by (app) (weft_gateway_broken_tables) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Application {{ $labels.app }} cannot serve {{ $value }} of its tables"
+          runbook: >-
+            Run `weft status` to see the tables and the reasons. Usually DDL has renamed or dropped a table or a column that
+            the application's configuration names. Clients keep their rows, but they receive no changes and cannot write.
+            Undo the DDL, or correct the configuration and run `weft apply`. Clients then resume by themselves.
+
+      - alert: WeftGatewayNotReady
+        expr: weft_gateway_ready == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.instance }} cannot serve the application {{ $labels.app }}"
+          runbook: >-
+            Run `weft status` to see the reason. Usually the database is down or its binlog is not being read. The node
+            answers with status 503 and fails the gateway's `/readyz`, so a load balancer sends clients to other nodes.
+            Clients keep their rows, and resume by themselves once you have fixed the cause.
+
+      - alert: WeftGatewayLagging
+        expr: weft_gateway_lag_seconds > 30 and weft_gateway_ready == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Clients of {{ $labels.app }} at {{ $labels.instance }} are {{ $value | humanizeDuration }} behind"
+          runbook: >-
+            The dashboard Weft / Instance shows whether the binlog is read in time, and how many rows change. If the binlog
+            is current, the node lacks processor time. Lag after a bulk load clears by itself.
+
+      - alert: WeftGatewayAtLimit
+        expr: sum by (app, reason) (rate(weft_gateway_refusals_total{reason=~"limited|connections"}[5m])) > 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Application {{ $labels.app }} keeps refusing requests because of its limits"
+          runbook: >-
+            The dashboard Weft / Gateway shows the subscriptions, connections and writes. If they are near the configured
+            limits, raise those or add a node. Otherwise, single users exceed `subscriptions_per_user` or `writes_per_user`.
+            Other applications are not affected, unless the reason is `connections`, which counts for the whole node.
+
   - name: weft-archives
     rules:
       - alert: WeftArchiveStopped

@@ -601,6 +601,39 @@ tests:
           - labels: 'ALERTS{alertname="WeftReplicaLagging", alertstate="firing", severity="warning", database="sh.main"}'
             value: 1
 
+  - name: a gateway with an unavailable table, an unready node, lag and refusals fires an alert for each
+    interval: 15s
+    input_series:
+      - series: 'weft_gateway_broken_tables{app="shop", instance="sh-1"}'
+        values: "0x4 1x80"
+      - series: 'weft_gateway_ready{app="shop", instance="sh-1"}'
+        values: "1x84"
+      - series: 'weft_gateway_ready{app="shop", instance="sh-2"}'
+        values: "0x84"
+      - series: 'weft_gateway_lag_seconds{app="shop", instance="sh-1"}'
+        values: "45x84"
+      - series: 'weft_gateway_lag_seconds{app="shop", instance="sh-2"}'
+        values: "45x84"
+      - series: 'weft_gateway_refusals_total{app="shop", reason="limited", instance="sh-1"}'
+        values: "0+60x84"
+      - series: 'weft_gateway_refusals_total{app="shop", reason="unauthorized", instance="sh-1"}'
+        values: "0+60x84"
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 1m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 18m
+        exp_samples:
+          - labels: 'ALERTS{alertname="WeftGatewayTableUnavailable", alertstate="firing", severity="critical", app="shop"}'
+            value: 1
+          - labels: 'ALERTS{alertname="WeftGatewayNotReady", alertstate="firing", severity="warning", app="shop", instance="sh-2"}'
+            value: 1
+          - labels: 'ALERTS{alertname="WeftGatewayLagging", alertstate="firing", severity="warning", app="shop", instance="sh-1"}'
+            value: 1
+          - labels: 'ALERTS{alertname="WeftGatewayAtLimit", alertstate="firing", severity="warning", app="shop", reason="limited"}'
+            value: 1
+
   - name: misrouted writes fire an alert for their kind
     interval: 15s
     input_series:

@@ -403,6 +403,50 @@ def feeds():
     ])
 
 
+def gateway():
+    of = 'app=~"$app"'
+    at_node = "{{app}} at {{instance}}"
+
+    def rate(metric, label=None):
+        by, legend = (f"app, {label}", "{{app}}: {{" + label + "}}") if label else ("app", "{{app}}")
+        return [(f"sum by ({by}) (rate(weft_gateway_{metric}{{{of}}}[$__rate_interval]))", legend)]
+
+    return dashboard("gateway", "The applications of the sync gateway, with their clients, reads and writes.",
+                     [variable("app", "Application", "weft_gateway_ready")], [
+        (4, [
+            stat("Not ready", "Applications that a node cannot serve, counted for each node. Run `weft status` to see why.",
+                 f"sum(1 - weft_gateway_ready{{{of}}})"),
+            stat("Unavailable tables", "Tables that no longer fit their configuration. Run `weft status` to see why.",
+                 f"sum(max by (app) (weft_gateway_broken_tables{{{of}}}))"),
+            stat("Highest lag", "The time from a commit until clients can receive it.",
+                 f"max(weft_gateway_lag_seconds{{{of}}})", "s", ((None, GREEN), (5, YELLOW), (30, RED))),
+            stat("Subscriptions", "Open polls, listeners and reads on all nodes.",
+                 f"sum(weft_gateway_subscriptions{{{of}}})", steps=((None, BLUE),)),
+        ]),
+        (8, [
+            graph("Lag", "The time from a commit until clients can receive it.",
+                  [(f"weft_gateway_lag_seconds{{{of}}}", at_node)], "s", limit=30),
+            graph("Changes delivered per second", "A changed row counts once for each subscription that receives it.",
+                  rate("changes_delivered_total")),
+            graph("Writes per second", "By outcome.", rate("writes_total", "outcome")),
+        ]),
+        (8, [
+            graph("Subscriptions", "Each node allows `limits.subscriptions`.", [(f"weft_gateway_subscriptions{{{of}}}", at_node)]),
+            graph("Sockets and streams", "The open connections of the JSON tree.",
+                  [(f"sum by (app, kind) (weft_gateway_connections{{{of}}})", "{{app}}: {{kind}}")]),
+            graph("Memory for recent changes", "It grows until it reaches `limits.window`. The oldest changes are then dropped.",
+                  [(f"weft_gateway_window_bytes{{{of}}}", at_node)], "bytes"),
+        ]),
+        (8, [
+            graph("Snapshots per second", "Each one reads the database.", rate("snapshots_total")),
+            graph("Resets per second", "Clients that must take a new snapshot, by reason.", rate("resets_total", "reason")),
+            graph("Refused requests per second", "By reason.", rate("refusals_total", "reason")),
+            graph("Slow clients disconnected per second", "They did not read their messages in time.",
+                  rate("slow_clients_closed_total")),
+        ]),
+    ])
+
+
 def node():
     of = '{instance=~"$instance"}'
     clock = f"weft_node_clock_timestamp_seconds{of}"
@@ -457,7 +501,7 @@ def text(value, indent=0):
 
 def main():
     stale = []
-    for build in (overview, instance, channel, feeds, node):
+    for build in (overview, instance, channel, feeds, gateway, node):
         path, content = FOLDER / f"{build.__name__}.json", text(build()) + "\n"
         if "--check" not in sys.argv:
             FOLDER.mkdir(exist_ok=True)

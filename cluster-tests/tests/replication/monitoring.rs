@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use cluster_tests::gateway::GatewayPlan;
 use cluster_tests::nodes::{PATIENCE, run_program};
 use cluster_tests::ports::Port;
 use cluster_tests::process::Process;
@@ -16,6 +17,10 @@ use crate::pair::{BJ, BOTH_WAYS, Pair, SH};
 /// A feed has all its metrics from the start, without a sink or a reader.
 const FEED: &str =
     "[feeds.changes]\nfrom = \"sh.main\"\ntables = [\"shop.*\"]\n[sites.sh.instances.main.binlog]\n";
+
+/// An application with a writable table also has all its metrics from the start.
+const APP_TABLE: &str =
+    "[apps.shop.tables.'shop.t']\ncolumns = ['id', 'site']\nread = 'public'\nwrite = 'site = $site'\n";
 
 /// A Prometheus with the project's scrape configuration and alert rules, over the nodes of a test.
 struct Prometheus {
@@ -121,9 +126,12 @@ async fn every_panel_has_an_answer_and_sites_that_differ_wake_somebody() {
     let asking = format!(
         "{BOTH_WAYS}conflict = \"webhook\"\nwebhook = {{ url = \"http://127.0.0.1:9/\" }}\nverify = {{ every = '20s', load = '50%' }}\n"
     );
-    let config = format!("{asking}{FEED}");
+    let tables = "CREATE DATABASE shop; USE shop; CREATE TABLE t (id INT PRIMARY KEY, site INT); CREATE TABLE u LIKE t";
+    let mut world = GatewayPlan { sites: 2, ..GatewayPlan::new(tables, APP_TABLE) }.prepare().await;
+    world.edit_config(|text| text.replace(BOTH_WAYS, &format!("{asking}{FEED}")));
+    world.start_nodes().await;
     let pair =
-        Pair::start("CREATE TABLE t (id INT PRIMARY KEY, site INT); CREATE TABLE u LIKE t", &config).await;
+        Pair { sh: world.servers.remove(0), bj: world.servers.remove(0), deployment: world.deployment };
     let test = "every_panel_has_an_answer_and_sites_that_differ_wake_somebody";
     let Some(prometheus) = Prometheus::start(test, &pair) else { return };
     pair.sh.execute("SET sql_log_bin = 0; INSERT INTO shop.t VALUES (1000000, 0)").await;
