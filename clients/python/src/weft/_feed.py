@@ -39,6 +39,7 @@ def feed(
     silence: float = 10,
     failover: Iterable[tuple[str | Iterable[str], str]] = (),
     failover_after: float = 10,
+    native: bool = False,
 ) -> Generator[Transaction, None, None]:
     """The transactions of the feed `name`: whole, in order, each once, without end.
 
@@ -57,6 +58,7 @@ def feed(
     failover: other sites to continue at, each as its nodes and the name of its feed of the same tables.
         Changes may repeat after a failover: see `Transaction.failover`.
     failover_after: seconds for which all nodes of a site must fail before the next site is tried.
+    native: gives values as `Decimal`, `date`, `datetime`, `timedelta` and `bytes`, in place of their JSON.
 
     Raises `ValueError` at once for an argument that cannot be right, and a `FeedError` while reading.
     """
@@ -68,6 +70,8 @@ def feed(
     if silence <= 0:
         raise ValueError("silence must be greater than 0 seconds")
     query = "failover=true&" if len(sites) > 1 else ""
+    if native:
+        query += "format=debezium-typed&"
     if tables is not None:
         patterns = ",".join(_listed(tables))
         if not patterns:

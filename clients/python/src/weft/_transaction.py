@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from ._errors import NodeFailure, error_of
+from ._native import native_row
 
 
 @dataclass
@@ -103,6 +104,5 @@ def _failover(notice: dict[str, Any]) -> Failover:
 def _change(line: dict[str, Any]) -> Change:
     source = line["source"]
     op = "ddl" if "ddl" in line else line["op"]
-    return Change(
-        op, source.get("db"), source.get("table"), line.get("key"), line.get("before"), line.get("after"), line
-    )
+    key, before, after = (native_row(line.get(part), line.get("types")) for part in ("key", "before", "after"))
+    return Change(op, source.get("db"), source.get("table"), key, before, after, line)
