@@ -21,6 +21,7 @@ pub struct BinlogArchive {
     accounts: BTreeMap<String, Option<Template>>,
     /// Certificate and key.
     tls: Option<[Template; 2]>,
+    allow_plaintext: bool,
 }
 
 /// The resolved settings with which a node accepts binlog clients.
@@ -30,6 +31,8 @@ pub struct BinlogListener {
     /// Passwords by user.
     pub accounts: Secret<BTreeMap<String, String>>,
     pub tls: Option<AdminTlsFiles>,
+    /// Clients on other machines need not use TLS.
+    pub allow_plaintext: bool,
 }
 
 impl BinlogArchive {
@@ -43,7 +46,10 @@ impl BinlogArchive {
         let tls = tls.transpose()?;
         let listen = raw.listen.as_ref().map(|listen| match listen {
             RawListen::Port(port) => {
-                format!("{}:{port}", if tls.is_some() { "0.0.0.0" } else { "127.0.0.1" })
+                format!(
+                    "{}:{port}",
+                    if tls.is_some() || raw.allow_plaintext { "0.0.0.0" } else { "127.0.0.1" }
+                )
             }
             RawListen::Address(text) => text.clone(),
         });
@@ -60,12 +66,12 @@ impl BinlogArchive {
                 });
             }
         }
-        let archive = BinlogArchive { keep, listen, accounts, tls };
+        let archive = BinlogArchive { keep, listen, accounts, tls, allow_plaintext: raw.allow_plaintext };
         match &archive.listen {
             Some(_) if archive.accounts.is_empty() => {
                 return Err(ConfigProblem::Missing { key: of("accounts") });
             }
-            None if !archive.accounts.is_empty() || archive.tls.is_some() => {
+            None if !archive.accounts.is_empty() || archive.tls.is_some() || archive.allow_plaintext => {
                 return Err(ConfigProblem::Missing { key: of("listen") });
             }
             Some(listen) if let Some(text) = listen.literal() => drop(archive.address(listen.key(), text)?),
@@ -74,11 +80,11 @@ impl BinlogArchive {
         Ok(archive)
     }
 
-    /// Parses the listen address. Unless it is a loopback address, TLS is required, because a binlog contains
+    /// Parses the listen address. Unless it is a loopback address, TLS is required by default, because a binlog contains
     /// every row and every account's password hash.
     fn address(&self, key: &str, text: &str) -> Result<Address, ConfigProblem> {
         let address = Address::parse(key, text)?;
-        if address.is_loopback() || self.tls.is_some() {
+        if address.is_loopback() || self.tls.is_some() || self.allow_plaintext {
             return Ok(address);
         }
         Err(ConfigProblem::Clash {
@@ -87,7 +93,9 @@ impl BinlogArchive {
             what: format!(
                 "other machines can reach {address}, and the binlog would be sent to them unencrypted"
             ),
-            fix: "set tls.cert and tls.key in the binlog section, or listen on 127.0.0.1".to_owned(),
+            fix: "set tls.cert and tls.key in the binlog section, or listen on 127.0.0.1. If the network is \
+                  trusted, set allow_plaintext = true there instead"
+                .to_owned(),
         })
     }
 
@@ -115,6 +123,7 @@ impl BinlogArchive {
             address: self.address(listen.key(), &listen.resolve(&process_environment)?)?,
             accounts: Secret::new(self.accounts(file)?),
             tls: self.tls.as_ref().map(files).transpose()?,
+            allow_plaintext: self.allow_plaintext,
         }))
     }
 }

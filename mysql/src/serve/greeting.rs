@@ -26,9 +26,10 @@ pub(super) const PASSED_ON: Can = Can::CLIENT_FOUND_ROWS
     .union(Can::CLIENT_LONG_FLAG)
     .union(Can::CLIENT_IGNORE_SPACE)
     .union(Can::CLIENT_INTERACTIVE)
+    .union(Can::CLIENT_MULTI_STATEMENTS)
     .union(Can::CLIENT_MULTI_RESULTS)
     .union(Can::CLIENT_PS_MULTI_RESULTS);
-/// The offered capabilities exclude compression, local files and multiple statements.
+/// The offered capabilities exclude compression and local files.
 const OFFERED: Can = PASSED_ON
     .union(Can::CLIENT_LONG_PASSWORD)
     .union(Can::CLIENT_CONNECT_WITH_DB)
@@ -91,14 +92,14 @@ impl Greeting<'_> {
             packets = accepting.await?.up_to(LOGIN_BYTES_MAX);
             (greeted, is_secure) = (HandshakeResponse::parse(packets.read().await?), true);
         }
+        let is_allowed =
+            is_secure || self.options.allow_plaintext || self.from.ip().to_canonical().is_loopback();
         let login = match greeted {
-            Ok(HandshakeResponse::Login(_)) if !is_secure && !self.from.ip().to_canonical().is_loopback() => {
-                Err(ErrorReply::new(
-                    3159,
-                    "HY000",
-                    "Connections to Weft's binlog server from other machines must use TLS",
-                ))
-            }
+            Ok(HandshakeResponse::Login(_)) if !is_allowed => Err(ErrorReply::new(
+                3159,
+                "HY000",
+                "Connections to Weft's binlog server from other machines must use TLS",
+            )),
             Ok(HandshakeResponse::Login(login)) => self.prove(&mut packets, login, &nonce).await?,
             Ok(HandshakeResponse::WantsTls) | Err(_) => Err(ErrorReply::new(1043, "08S01", "Bad handshake")),
         };

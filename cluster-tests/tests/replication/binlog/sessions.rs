@@ -67,7 +67,7 @@ async fn statements_run_in_a_session_of_the_clients_own_with_its_rights_also_for
         ("SHOW BINARY LOGS", 1227),
         ("SHOW BINLOG EVENTS", 1227),
         ("SELEKT", 1064),
-        ("SELECT 1; SELECT 2", 1064),
+        (&format!("SELECT 1; {at_database}"), 1235),
         (&kill, 1095),
         (&at_database, 1094),
         ("KILL USER root", 1235),
