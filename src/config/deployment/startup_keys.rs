@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::Deployment;
+use crate::config::broker::SiteBroker;
 
 impl Deployment {
     /// Returns a startup-only key that `new` changes for this node. `self` is the running configuration, and
@@ -24,6 +25,8 @@ impl Deployment {
     fn read_at_start(&self, node: &str) -> BTreeMap<String, String> {
         let mut values = self.security.as_written();
         let Some(node) = self.nodes.get(node) else { return values };
+        values
+            .insert("brokers".to_owned(), self.brokers_at(&node.site).map(SiteBroker::as_written).collect());
         values.insert(node.peer_key(), node.peer.to_string());
         values.insert(node.advertised_address_key(), node.advertised_address().to_string());
         values.insert(format!("sites.{}.nodes.{}.zone", node.site, node.id), node.zone.clone());
