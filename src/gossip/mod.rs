@@ -21,6 +21,7 @@ use weft_core::cluster::gossip::liveness::{DuplicateNodeId, Members, NodeLocatio
 use self::keys::KeySource;
 use self::socket::Wire;
 
+mod fence;
 pub mod keys;
 mod run;
 mod seeds;
@@ -44,6 +45,8 @@ pub struct GossipConfig {
     pub listen_key: String,
     /// The `host:port` of every other configured node. Reaching one of them is enough.
     pub seeds: Vec<String>,
+    /// The sites behind a message broker, to which nothing is sent.
+    pub brokered_sites: BTreeSet<String>,
     pub keys: Arc<dyn KeySource>,
 }
 
@@ -100,6 +103,7 @@ impl Gossip {
         let (announcement, to_say) = watch::channel(NodeAnnouncement::default());
         let (left_out, to_leave_out) = watch::channel(BTreeSet::new());
         let stopping = CancellationToken::new();
+        let wire = fence::FencedWire::new(wire, config.brokered_sites.clone());
         let gossip_task = run::GossipTask {
             config,
             address,

@@ -20,8 +20,9 @@ use weft_core::cluster::gossip::liveness::{
 };
 
 use super::GossipConfig;
+use super::fence::FencedWire;
 use super::seeds::{SeedAddresses, look_up, look_up_for_ever};
-use super::socket::{SealedTransport, Wire};
+use super::socket::SealedTransport;
 
 /// The interval between gossip rounds, in each of which a node contacts a few others.
 const ROUND_EVERY: Duration = Duration::from_millis(200);
@@ -49,7 +50,7 @@ pub(super) struct GossipTask {
     pub(super) config: GossipConfig,
     /// The address on which the node listens.
     pub(super) address: SocketAddr,
-    pub(super) wire: Arc<dyn Wire>,
+    pub(super) wire: Arc<FencedWire>,
     pub(super) to_say: watch::Receiver<NodeAnnouncement>,
     /// The ids of the removed nodes.
     pub(super) to_leave_out: watch::Receiver<BTreeSet<String>>,
@@ -181,6 +182,7 @@ impl GossipTask {
     }
 
     fn publish(&self, mut members: Members, conflict: Option<DuplicateNodeId>) {
+        self.wire.update(&members);
         let left_out = self.to_leave_out.borrow().clone();
         members.retain(|id, _| *id == self.config.node || !left_out.contains(id));
         let alive = members.values().filter(|member| member.alive).count();

@@ -25,7 +25,6 @@ use crate::alerts::samples::SampleStore;
 use crate::alerts::send::AlertSender;
 use crate::alerts::symptoms::{Symptom, SymptomFinder};
 use crate::config::Deployment;
-use crate::node::neighbours::reports::ALIVE_MAX;
 use crate::node::node_metrics;
 use crate::node::view::status::NodeState;
 use crate::node::wall_clock::WallClock;
@@ -128,7 +127,7 @@ impl Alerting {
     fn peer_alerts(&self) -> Vec<PeerAlerts> {
         let news = self.state.news.others.get();
         let heard = self.state.heard.lock().unwrap_or_else(PoisonError::into_inner);
-        let living = heard.iter().filter(|(_, (_, at))| at.elapsed() < ALIVE_MAX);
+        let living = heard.iter().filter(|(_, (_, at))| at.is_recent());
         let peer_alerts = living.map(|(node, (report, _))| PeerAlerts {
             node: node.clone(),
             site: report.site.clone(),

@@ -95,6 +95,7 @@ use operators::migrations::NodeMigrations;
 use operators::repair::NodeRepairs;
 use operators::switchover::NodeSwitchovers;
 use operators::verify::Comparisons;
+use peers::brokers::NodeBrokers;
 use peers::forward::InstanceRouter;
 use peers::keys::GossipKeys;
 use peers::{announce, join};
@@ -124,8 +125,9 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
     let node = file.node(node_id)?.clone();
     let security = PeerSecurity::open(&file)?;
     let (address, admin_tls) = (node.admin()?, open_admin_tls(&file)?);
-    let loopback =
-        LoopbackPeers::new(node.advertised_address().to_string(), Arc::new(TcpPeers::new(security.clone())));
+    let brokers = Arc::new(NodeBrokers::open(&file, &node, &security)?);
+    let outward = brokers.peers(Arc::new(TcpPeers::new(security.clone())));
+    let loopback = LoopbackPeers::new(node.advertised_address().to_string(), outward);
     let peers: Arc<dyn Peers> = loopback.clone();
     let prometheus = admin::metrics::install()?;
     let data = Arc::new(DataDir::open(&node.data()?, &node.id, &file.cluster)?);
@@ -139,7 +141,8 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
     let clocks = Clocks::default();
     let context = NodeContext {
         node: node.clone(),
-        members: gossip.members(),
+        members: brokers.members(gossip.members()),
+        routes: brokers.routes.clone(),
         data: data.clone(),
         watermarks: watermarks.clone(),
         clock: clock.clone(),
@@ -208,6 +211,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
         node_metrics: NodeMetrics::new(data.path(), clock.now()),
         heard,
         news: SharedNews::default(),
+        brokers: brokers.clone(),
         clocks,
     });
     context.sources.0.get_or_init(|| Arc::downgrade(&state.instances) as _);
@@ -224,7 +228,9 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
         answers: Some(Arc::new(RequestDispatcher { state: state.clone(), keys: keys.clone() })),
     };
     loopback.serve(server.clone());
-    let listener = PeerListener::bind(&node.peer.to_string(), &node.peer_key(), server, security).await?;
+    let listener =
+        PeerListener::bind(&node.peer.to_string(), &node.peer_key(), server.clone(), security).await?;
+    let broker_links = brokers.start(&current, &server, &listener.hang_ups());
     let alerting = alerting::start(state.clone(), admin::metrics::sample_store(), data.path());
     let admin = admin::serve(&node.admin_key(), &address, state.clone(), prometheus, admin_tls.as_ref())?;
     let recording = recording::start(state.clone());
@@ -246,6 +252,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
         .for_each(JoinHandle::abort);
     let _ = telling.await;
     group.stop().await;
+    brokers.stop(broker_links).await;
     site.listener.stop().await;
     if let Some(traces) = &site.current.get().traces {
         traces.flush(TRACES_WITHIN).await;

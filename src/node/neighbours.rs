@@ -5,9 +5,11 @@
 //! |---|---|
 //! | `clocks` | The offsets of their clocks from this node's clock. |
 //! | `reports` | The reports that nodes send each other about themselves. |
+//! | `routes` | Which sites are behind a message broker. |
 
 pub mod clocks;
 pub mod reports;
+pub mod routes;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +21,8 @@ use weft_core::cluster::gossip::announcement::Role;
 use weft_core::cluster::gossip::liveness::Members;
 use weft_core::cluster::site::{Member, Reach};
 
-use crate::config::Deployment;
+use crate::config::{Deployment, Node};
+use routes::BrokerRoutes;
 
 /// The nodes in the configuration, and any others that have joined.
 #[derive(Clone)]
@@ -28,6 +31,7 @@ pub struct Neighbours {
     /// This node's id.
     pub own: String,
     pub members: watch::Receiver<Arc<Members>>,
+    pub routes: BrokerRoutes,
 }
 
 impl Neighbours {
@@ -60,11 +64,24 @@ impl Neighbours {
     /// may need a different route to it.
     fn everyone(&self) -> BTreeMap<String, String> {
         let members = self.members.borrow().clone();
-        let mut all: BTreeMap<String, String> =
-            members.iter().map(|(id, member)| (id.clone(), member.place.peer.clone())).collect();
+        let mut all: BTreeMap<String, String> = members
+            .iter()
+            .map(|(id, member)| (id.clone(), self.routes.address(id, &member.place.site, &member.place.peer)))
+            .collect();
         let configured = self.deployment.nodes.values();
-        all.extend(configured.map(|node| (node.id.clone(), node.advertised_address().to_string())));
+        all.extend(configured.map(|node| (node.id.clone(), self.address_of(node))));
         all
+    }
+
+    /// The address at which this node reaches a node of any configuration.
+    pub fn address_of(&self, node: &Node) -> String {
+        self.routes.address(&node.id, &node.site, node.advertised_address())
+    }
+
+    /// The `host:port` of a node, even if it is behind a message broker.
+    pub fn advertised_address(&self, node: &str) -> Option<String> {
+        let configured = self.deployment.nodes.get(node).map(|node| node.advertised_address().to_string());
+        configured.or_else(|| self.members.borrow().get(node).map(|member| member.place.peer.clone()))
     }
 
     /// The other nodes of a site.

@@ -90,6 +90,11 @@ impl PeerListener {
         self.hangs_up.send_replace(());
     }
 
+    /// Changes with each [`PeerListener::hang_up`], for connections that arrive by another way.
+    pub fn hang_ups(&self) -> watch::Receiver<()> {
+        self.hangs_up.subscribe()
+    }
+
     /// Stops listening and closes every connection; the others see an end of stream.
     pub async fn stop(mut self) {
         self.stopping.cancel();

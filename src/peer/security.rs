@@ -5,8 +5,10 @@
 //! |---|---|
 //! | `secrets` | Loads the token and the certificates, and reloads them when they change. |
 //! | `tls` | Mutual TLS, and the explanations of certificate errors. |
+//! | `brokered` | The same credentials on connections through a message broker. |
 //! | `token` | The challenge and response that prove knowledge of the cluster's token. |
 
+pub mod brokered;
 mod secrets;
 mod tls;
 mod token;
@@ -14,7 +16,6 @@ mod token;
 use std::fmt;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -22,6 +23,7 @@ use tokio::time::timeout;
 use weft_actors::link::server::refuse;
 use weft_actors::link::stream::{MessageReader, MessageWriter};
 use weft_actors::ports::PeerError;
+use weft_actors::timing::PROOF_MAX;
 use weft_core::transport::link::codec::TokensDiffer;
 use weft_core::transport::link::handshake::{HandshakeRefusal, LocalIdentity};
 use weft_core::transport::link::message::Hello;
@@ -31,9 +33,6 @@ use super::reload::Watched;
 use crate::config::{ConfigError, ConfigProblem, Deployment, SecurityFiles};
 use secrets::Secrets;
 use tls::TlsFault;
-
-/// The timeout for authentication.
-const PROOF_MAX: Duration = Duration::from_secs(5);
 
 /// A stream whose other end has been authenticated as the configuration requires.
 pub type SecureStream = Box<dyn ByteStream>;
@@ -203,17 +202,20 @@ impl PeerSecurity {
         match timeout(PROOF_MAX, proving).await.unwrap_or(Err(SecurityError::Silent)) {
             Ok(()) => Ok(stream),
             Err(error) => {
-                match &error {
-                    SecurityError::Token(_) | SecurityError::Refused(_) => {
-                        tell(stream, &error.to_string()).await
-                    }
-                    // An unknown caller must not learn any more than this.
-                    SecurityError::Stranger => tell(stream, &TokensDiffer.to_string()).await,
-                    _ => {}
-                }
+                tell_why(stream, &error).await;
                 Err(error)
             }
         }
+    }
+}
+
+/// Tells a caller why its proof of the token was refused.
+async fn tell_why(stream: impl ByteStream, error: &SecurityError) {
+    match error {
+        SecurityError::Token(_) | SecurityError::Refused(_) => tell(stream, &error.to_string()).await,
+        // An unknown caller must not learn any more than this.
+        SecurityError::Stranger => tell(stream, &TokensDiffer.to_string()).await,
+        _ => {}
     }
 }
 

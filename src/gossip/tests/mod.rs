@@ -40,6 +40,7 @@ fn config(n: u16, seeds: &[u16]) -> GossipConfig {
         listen: at(n),
         listen_key: format!("sites.sh.nodes.n{n}.peer"),
         seeds: seeds.iter().map(|&seed| at(seed).to_string()).collect(),
+        brokered_sites: Default::default(),
         keys: Arc::new(SharedKey::new(GossipKey::from_token(b"secret", "shop"))),
     }
 }

@@ -30,7 +30,7 @@ use crate::config::{ConfigError, Deployment, Node, difference};
 use crate::node::configuration::removal::removed_by;
 use crate::node::configuration::trial::ConfigurationTrial;
 use crate::node::error::NodeError;
-use crate::node::neighbours::reports::{ALIVE_MAX, PeerReports, config_text};
+use crate::node::neighbours::reports::{PeerReports, config_text};
 use crate::node::rpc::{NodeRequest, RequestKind, Rpc};
 use crate::node::runtime::CurrentRuntime;
 use crate::node::wall_clock::WallClock;
@@ -265,7 +265,7 @@ impl ClusterSettings {
         };
         let late = |id: String| {
             let site = runtime.neighbours.site_of(&id).filter(|site| !missed_by(site))?;
-            let report = heard.get(&id).filter(|(_, at)| at.elapsed() < ALIVE_MAX);
+            let report = heard.get(&id).filter(|(_, at)| at.is_recent());
             let (why, is_hindered) = match report.and_then(|(report, _)| report.nodes.first()) {
                 None => {
                     ("does not respond, and will load the new configuration when it is back".to_owned(), true)
@@ -307,9 +307,7 @@ impl ClusterSettings {
         let neighbours = self.current.get().neighbours.clone();
         let mut nodes = neighbours.all();
         nodes.retain(|id, _| neighbours.site_of(id).as_deref() == Some(site));
-        nodes.extend(
-            new.nodes_of_site(site).map(|node| (node.id.clone(), node.advertised_address().to_string())),
-        );
+        nodes.extend(new.nodes_of_site(site).map(|node| (node.id.clone(), neighbours.address_of(node))));
         // All nodes are asked at once, because each dead node would cost a timeout, and a duplicate request
         // is harmless.
         let mut answers: FuturesUnordered<_> = nodes

@@ -77,10 +77,10 @@ impl ConfigurationTrial {
     /// One of the nodes cannot use it. The error is one line that says why.
     pub async fn of_all(&self, new: &Deployment, reused: &BTreeSet<String>) -> Result<(), String> {
         // A node whose address changes may be at either address, so both are tried.
-        let mut asked: BTreeSet<(String, String)> =
-            self.current.get().neighbours.under(new).into_iter().collect();
+        let neighbours = self.current.get().neighbours.clone();
+        let mut asked: BTreeSet<(String, String)> = neighbours.under(new).into_iter().collect();
         let configured = new.nodes.values().filter(|node| node.id != self.node.id);
-        asked.extend(configured.map(|node| (node.id.clone(), node.advertised_address().to_string())));
+        asked.extend(configured.map(|node| (node.id.clone(), neighbours.address_of(node))));
         let others = asked.into_iter().map(async |(name, peer)| {
             let to = Member { name, peer, zone: String::new() };
             let refusal = self.ask(&to, new.text(), reused).await?;

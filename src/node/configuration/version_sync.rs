@@ -14,7 +14,6 @@ use weft_actors::task;
 use weft_core::cluster::site::{ConfigVersion, Member, PublishedConfig, SiteState};
 
 use crate::node::configuration::settings::ClusterSettings;
-use crate::node::neighbours::reports::ALIVE_MAX;
 use crate::node::rpc::{NodeRequest, RequestKind};
 
 const ASK_EVERY: Duration = Duration::from_secs(5);
@@ -49,7 +48,7 @@ fn others(settings: &ClusterSettings, turn: usize) -> Vec<Member> {
     let heard = settings.heard.lock().unwrap_or_else(PoisonError::into_inner);
     let mut sites: BTreeMap<String, Vec<Member>> = BTreeMap::new();
     for (name, peer) in neighbours.all() {
-        let lives = heard.get(&name).is_some_and(|(_, at)| at.elapsed() < ALIVE_MAX);
+        let lives = heard.get(&name).is_some_and(|(_, at)| at.is_recent());
         if let Some(site) = neighbours.site_of(&name).filter(|site| lives && *site != settings.node.site) {
             sites.entry(site).or_default().push(Member { name, peer, zone: String::new() });
         }

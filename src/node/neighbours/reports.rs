@@ -8,15 +8,39 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 use weft_actors::shared_cell::SharedCell;
 use weft_actors::status::StatusReport;
+use weft_core::cluster::gossip::relayed::RelayedMember;
 
 use crate::alerts::episodes::AlertNews;
 use crate::history::report::HistoryEvent;
 
 /// A node that has not responded for this long is shown as not alive.
-pub const ALIVE_MAX: Duration = Duration::from_secs(4);
+const ALIVE_MAX: Duration = Duration::from_secs(4);
 
 /// The last report of every other node by id, and when it came.
-pub type PeerReports = Arc<Mutex<HashMap<String, (StatusReport, Instant)>>>;
+pub type PeerReports = Arc<Mutex<HashMap<String, (StatusReport, ReportTime)>>>;
+
+/// When a report came, and for how long it shows that its node is alive.
+#[derive(Debug, Clone, Copy)]
+pub struct ReportTime {
+    pub received: Instant,
+    pub lifetime: Duration,
+}
+
+impl ReportTime {
+    /// For a report that has just come over a path whose round trips may take `delay_max`.
+    pub fn now(delay_max: Duration) -> ReportTime {
+        ReportTime { received: Instant::now(), lifetime: ALIVE_MAX + delay_max }
+    }
+
+    pub fn elapsed(&self) -> Duration {
+        self.received.elapsed()
+    }
+
+    /// Whether the node counts as alive.
+    pub fn is_recent(&self) -> bool {
+        self.elapsed() < self.lifetime
+    }
+}
 
 /// A node's reply to a status request.
 #[derive(Serialize, Deserialize)]
@@ -28,6 +52,9 @@ pub struct NodeReport {
     /// The [`NodeNews`]. They are parsed separately, so that the report is still accepted if a later release
     /// changes them.
     pub news: serde_json::Value,
+    /// The members of the node's site, if the site uses a message broker.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<RelayedMember>,
 }
 
 /// The part of a node's report that is not in the public status.

@@ -19,7 +19,7 @@ use weft_core::common::stop::StopKind;
 use weft_core::transport::channel::repeat_doubt::RepeatDecision;
 
 use crate::admin::{ChannelCommand, ChannelVerb, CommandError};
-use crate::node::neighbours::reports::{ALIVE_MAX, PeerReports};
+use crate::node::neighbours::reports::PeerReports;
 use crate::node::rpc::{NodeRequest, RequestKind, Rpc, RpcError};
 use crate::node::runtime::CurrentRuntime;
 
@@ -94,7 +94,7 @@ impl Orders {
                 return Ok(scn);
             }
             // The operator may have seen the stop at another node, whose status takes a moment to arrive.
-            if began.elapsed() >= TOLD_WITHIN {
+            if began.elapsed() >= TOLD_WITHIN + self.current.broker_delay() {
                 return Err(CommandError::Conflict(format!(
                     "channel {channel} to {to} is not stopped at a change, so there is nothing to skip. \
                      Check its state in weft status"
@@ -116,7 +116,7 @@ impl Orders {
                 .map(|scn| scn.to_string());
         }
         let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
-        let living = heard.values().filter(|(_, at)| at.elapsed() < ALIVE_MAX);
+        let living = heard.values().filter(|(_, at)| at.is_recent());
         let mut channels = living.flat_map(|(report, _)| &report.channels);
         channels.find(|one| one.name == channel && one.to == to)?.stopped_at.clone()
     }

@@ -162,14 +162,18 @@ impl NodeCopies {
     /// Lists the copies into an instance. If its node does not respond, each direction is listed as not
     /// ended, with the problem.
     async fn list_into(&self, instance: &str) -> Vec<DirectionCopy> {
-        let why =
-            match tokio::time::timeout(LISTED_WITHIN, self.sites().ask(instance, CopyRequest::List)).await {
-                Ok(Ok(copies)) => return copies,
-                Ok(Err(error)) => error.to_string(),
-                Err(_) => format!(
-                    "the node that serves {instance} did not respond in time. Check its site in weft status"
-                ),
-            };
+        let why = match tokio::time::timeout(
+            LISTED_WITHIN + self.nodes.router.current.broker_delay(),
+            self.sites().ask(instance, CopyRequest::List),
+        )
+        .await
+        {
+            Ok(Ok(copies)) => return copies,
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => format!(
+                "the node that serves {instance} did not respond in time. Check its site in weft status"
+            ),
+        };
         let unknown = |DirectionName { channel, from, to }| DirectionCopy {
             channel,
             from,

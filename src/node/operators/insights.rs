@@ -102,7 +102,9 @@ impl NodeInsights {
             || CommandError::NotFound(format!("there is no node {node}. To list the nodes, run weft status"));
         let peer = neighbours.all().remove(node).ok_or_else(missing)?;
         let to = Member { name: node.to_owned(), peer, zone: String::new() };
-        match timeout(ANSWER_MAX, self.router.rpc.ask(&to, &request)).await {
+        match timeout(ANSWER_MAX + self.router.current.broker_delay(), self.router.rpc.ask(&to, &request))
+            .await
+        {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(error @ RpcError::Unreadable { .. })) => Err(refused(error.to_string())),
             Ok(Err(RpcError::Call(_))) | Err(_) => Err(refused(format!("node {node} does not respond"))),

@@ -29,7 +29,8 @@ pub async fn gossip(
     keys: &GossipKeys,
     now: Micros,
 ) -> Result<Gossip, NodeError> {
-    let others = deployment.nodes.values().filter(|other| other.id != node.id);
+    let is_brokered = |site: &String| deployment.is_brokered(&node.site, site);
+    let others = deployment.nodes.values().filter(|other| other.id != node.id && !is_brokered(&other.site));
     let config = GossipConfig {
         cluster: deployment.cluster.clone(),
         node: node.id.clone(),
@@ -43,6 +44,7 @@ pub async fn gossip(
         listen: resolve(&node.peer, &node.peer_key()).await?,
         listen_key: node.peer_key(),
         seeds: others.map(|other| other.advertised_address().to_string()).collect(),
+        brokered_sites: deployment.sites.iter().filter(|site| is_brokered(site)).cloned().collect(),
         keys: keys.keys(),
     };
     Ok(Gossip::start(config)?)

@@ -23,6 +23,7 @@ use weft_core::common::time::Micros;
 use crate::config::{Deployment, Node};
 use crate::node::neighbours::Neighbours;
 use crate::node::neighbours::clocks::Clocks;
+use crate::node::neighbours::routes::BrokerRoutes;
 use crate::node::serving::archive::DiskArchives;
 use crate::node::serving::store::WatermarkFile;
 use weft_storage::data::DataDir;
@@ -35,6 +36,7 @@ pub struct NodeContext {
     pub watermarks: Arc<WatermarkFile>,
     pub clock: Arc<dyn Clock>,
     pub peers: Arc<dyn Peers>,
+    pub routes: BrokerRoutes,
     pub clocks: Clocks,
     pub sources: Arc<LateSources>,
     pub archives: DiskArchives,
@@ -153,6 +155,11 @@ impl NodeContext {
 
     pub fn neighbours(&self, deployment: Deployment) -> Neighbours {
         let deployment = Arc::new(deployment.with_node(&self.node));
-        Neighbours { deployment, own: self.node.id.clone(), members: self.members.clone() }
+        Neighbours {
+            deployment,
+            own: self.node.id.clone(),
+            members: self.members.clone(),
+            routes: self.routes.clone(),
+        }
     }
 }

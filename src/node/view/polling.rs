@@ -1,4 +1,5 @@
-//! Polls every other node for its status once a second. The replies let any node show the status of the whole
+//! Polls every other node for its status once a second, or every two seconds through a message broker. The
+//! replies let any node show the status of the whole
 //! cluster.
 
 use std::collections::BTreeMap;
@@ -9,10 +10,12 @@ use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 use tokio::time::timeout;
 use weft_actors::ports::{Clock, PeerError, PeerStream, Peers};
 use weft_actors::task;
+use weft_core::cluster::gossip::relayed::RELAYED_EVERY;
 use weft_core::common::time::Micros;
+use weft_core::transport::link::broker::CONNECT_ROUND_TRIPS;
 use weft_core::transport::link::message::{FromClient, FromServer, Hello, PROTOCOL, Purpose};
 
-use crate::node::neighbours::reports::NodeReport;
+use crate::node::neighbours::reports::{NodeReport, ReportTime};
 use crate::node::view::status::NodeState;
 use crate::node::wall_clock::WallClock;
 
@@ -67,16 +70,23 @@ async fn ask(state: &NodeState, peers: &dyn Peers, id: &str, address: &str) -> R
         purpose: Purpose::Status,
     };
     let late = |_| PeerError::Unreachable(format!("{address} did not answer in time"));
-    let mut stream = timeout(ANSWER_MAX, peers.connect(address.to_owned(), hello)).await.map_err(late)??;
+    let delay_max = peers.delay_max(address);
+    let is_brokered = !delay_max.is_zero();
+    let connect_max = ANSWER_MAX + CONNECT_ROUND_TRIPS * delay_max;
+    let mut stream = timeout(connect_max, peers.connect(address.to_owned(), hello)).await.map_err(late)??;
     loop {
         let asked = WallClock.now();
         stream.send(FromClient::StatusRequest).await?;
-        let answered = timeout(ANSWER_MAX, answer(stream.as_mut())).await;
-        let NodeReport { report, clock_us, news } = answered.map_err(late)??;
+        let answered = timeout(ANSWER_MAX + delay_max, answer(stream.as_mut())).await;
+        let NodeReport { report, clock_us, news, members } = answered.map_err(late)??;
         state.clocks.measured(id, asked, WallClock.now(), Micros(clock_us));
         state.news.heard(id, news);
-        state.heard(id, report);
-        tokio::time::sleep(INTERVAL).await;
+        let at = ReportTime::now(delay_max);
+        if is_brokered {
+            state.brokers.record_members(id, &report.site, members, at.lifetime);
+        }
+        state.heard(id, report, at);
+        tokio::time::sleep(if is_brokered { RELAYED_EVERY } else { INTERVAL }).await;
     }
 }
 

@@ -12,6 +12,7 @@ use rustls::{AlertDescription, CertificateError, ClientConfig, Error, ServerConf
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
+use weft_actors::link::broker::security::BINDING_LABEL;
 
 use super::{SecureStream, SecurityError};
 use crate::cause::of_tls;
@@ -22,8 +23,6 @@ use crate::peer::pem;
 const HANDSHAKE: u8 = 22;
 /// The byte that the server sends once it has accepted the client's certificate.
 const TAKEN: u8 = 1;
-/// The label for exporting a secret that only the two ends of a connection know (RFC 5705).
-const BINDING_LABEL: &[u8] = b"EXPORTER-weft-token";
 
 /// A TLS problem between two nodes, worded as a statement about the other node.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
@@ -155,10 +154,17 @@ impl TlsSides {
         Ok(TlsSides { calling: Arc::new(calling).into(), called: Arc::new(called).into() })
     }
 
+    pub fn client_config(&self) -> &Arc<ClientConfig> {
+        self.calling.config()
+    }
+
+    pub fn server_config(&self) -> &Arc<ServerConfig> {
+        self.called.config()
+    }
+
     /// Connects as the client. The server's certificate must match the host of `address`.
     pub async fn call(&self, stream: TcpStream, address: &str) -> Result<Bound, SecurityError> {
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-        let host = host.trim_start_matches('[').trim_end_matches(']');
+        let host = host_of(address);
         let name = ServerName::try_from(host.to_owned()).map_err(|_| TlsFault::NoName(host.to_owned()))?;
         let mut stream = self.calling.connect(name, stream).await?;
         // The client's handshake ends before the server has checked the client's certificate. Waiting for
@@ -176,6 +182,12 @@ impl TlsSides {
         let binding = stream.get_ref().1.export_keying_material(vec![0; 32], BINDING_LABEL, None);
         Ok((Box::new(stream), binding.map_err(TlsFault::Other)?))
     }
+}
+
+/// The host of a `host:port`, without the brackets of an IPv6 address.
+pub(super) fn host_of(address: &str) -> &str {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    host.trim_start_matches('[').trim_end_matches(']')
 }
 
 /// Returns whether the incoming bytes are a TLS handshake, without consuming any.

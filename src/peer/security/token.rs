@@ -17,13 +17,13 @@ use super::SecurityError;
 /// The maximum size of a refusal from a node that has not authenticated.
 const REFUSAL_BYTES_MAX: u32 = 4 << 10;
 
-/// As the client, proves knowledge of the token and then checks the server's proof.
+/// As the client, proves knowledge of the token and then checks the server's proof. Returns the server's name.
 pub(super) async fn call<S>(
     stream: &mut S,
     token: &ClusterToken,
     binding: &[u8],
     hello: &Hello,
-) -> Result<(), SecurityError>
+) -> Result<String, SecurityError>
 where
     S: AsyncRead + AsyncWrite + Send + Unpin,
 {
@@ -37,8 +37,7 @@ where
     proof[..MAGIC.len()].copy_from_slice(&MAGIC);
     let rest: [u8; ANSWER_BYTES - MAGIC.len()] = answer(stream).await?;
     proof[MAGIC.len()..].copy_from_slice(&rest);
-    challenge.check_answer(&caller, &proof)?;
-    Ok(())
+    Ok(challenge.check_answer(&caller, &proof)?)
 }
 
 /// As the server, checks the client's proof against each token and then sends its own proof.

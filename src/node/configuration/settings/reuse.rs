@@ -24,7 +24,6 @@ use super::ClusterSettings;
 use crate::admin::CommandError;
 use crate::check;
 use crate::config::{Deployment, Instance, ServerAccess};
-use crate::node::neighbours::reports::ALIVE_MAX;
 use crate::node::rpc::{NodeRequest, RequestKind};
 
 /// A node gives a request up before its caller does, so that no delete happens after the new channel has started.
@@ -79,10 +78,10 @@ impl ClusterSettings {
     pub(super) async fn reused_names(&self, new: &Deployment) -> ChannelNames {
         let added = added_with_copy(&self.running(), new);
         let sources: BTreeSet<String> = added.iter().map(|direction| direction.from.clone()).collect();
-        let mut asking = Vec::new();
+        let (mut asking, patience) = (Vec::new(), WORK_MAX + self.current.broker_delay());
         for source in &sources {
             asking
-                .push(timeout(WORK_MAX, self.ask_site(new, RemovedChannelRequest::Started(source.clone()))));
+                .push(timeout(patience, self.ask_site(new, RemovedChannelRequest::Started(source.clone()))));
         }
         let answers = join_all(asking).await;
         let mut reused = ChannelNames::new();
@@ -152,7 +151,7 @@ impl ClusterSettings {
         let mut nodes: Vec<Member> =
             nodes.into_iter().map(|(name, peer)| Member { name, peer, zone: String::new() }).collect();
         let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
-        nodes.sort_by_key(|node| heard.get(&node.name).is_none_or(|(_, at)| at.elapsed() >= ALIVE_MAX));
+        nodes.sort_by_key(|node| heard.get(&node.name).is_none_or(|(_, at)| !at.is_recent()));
         nodes
     }
 

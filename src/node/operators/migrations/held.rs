@@ -26,7 +26,10 @@ impl HeldDetails for NodeMigrations {
         async move {
             let directions = Vec::from_iter(all.iter().map(direction_of).collect::<BTreeSet<_>>());
             let sizes: Vec<_> = directions.iter().map(|name| self.sizes(name)).collect();
-            let waiting: Vec<_> = all.iter().map(|one| timeout(DETAILS_WITHIN, self.waiting(one))).collect();
+            let waiting: Vec<_> = all
+                .iter()
+                .map(|one| timeout(DETAILS_WITHIN + self.router.current.broker_delay(), self.waiting(one)))
+                .collect();
             let (sizes, waiting) = tokio::join!(join_all(sizes), join_all(waiting));
             let sizes: HashMap<_, _> = directions.into_iter().zip(sizes).collect();
             for (one, waiting) in all.iter_mut().zip(waiting) {
@@ -65,7 +68,11 @@ impl NodeMigrations {
     /// does not respond.
     async fn sizes(&self, name: &DirectionName) -> HashMap<String, u64> {
         let request = TablesRequest { channel: Some(name.channel.clone()) };
-        let found = timeout(DETAILS_WITHIN, self.router.ask(name.to.clone(), request)).await;
+        let found = timeout(
+            DETAILS_WITHIN + self.router.current.broker_delay(),
+            self.router.ask(name.to.clone(), request),
+        )
+        .await;
         let tables = found.ok().and_then(Result::ok).map(|found| found.tables).unwrap_or_default();
         tables.into_iter().map(|figures| (figures.table, figures.rows)).collect()
     }

@@ -207,7 +207,11 @@ impl NodeMigrations {
         instance: &str,
         request: MigrationRequest,
     ) -> Result<MigrationReply, CommandError> {
-        let answer = timeout(ANSWER_MAX, self.router.ask(instance.to_owned(), request)).await;
+        let answer = timeout(
+            ANSWER_MAX + self.router.current.broker_delay(),
+            self.router.ask(instance.to_owned(), request),
+        )
+        .await;
         answer.unwrap_or_else(|_| Err(refused(unserved(instance))))
     }
 }
