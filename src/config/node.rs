@@ -26,6 +26,8 @@ pub struct Node {
     /// `admin` and `data` are optional, because only the node itself needs them.
     admin: Option<Template>,
     data: Option<Template>,
+    /// `None` if the node does not serve the clients of applications.
+    gateway: Option<Template>,
 }
 
 /// Settings from the rest of the file that apply to every node.
@@ -61,7 +63,11 @@ impl Node {
             file: file.to_owned(),
             admin: template("admin", &raw.admin)?,
             data: template("data", &raw.data)?,
+            gateway: template("gateway", &raw.gateway)?,
         };
+        if let Some(text) = node.gateway.as_ref().and_then(Template::literal) {
+            node.checked_gateway(text)?;
+        }
         if let Some(text) = node.admin.as_ref().and_then(Template::literal) {
             checked_admin(&key("admin"), text, guarded)?;
         }
@@ -121,6 +127,37 @@ impl Node {
         resolved(self.admin.as_ref(), &key)
             .and_then(|text| checked_admin(&key, &text, self.guarded))
             .map_err(|problem| self.error(problem))
+    }
+
+    /// Key of the sync gateway's address.
+    pub(super) fn gateway_key(&self) -> String {
+        format!("sites.{}.nodes.{}.gateway", self.site, self.id)
+    }
+
+    pub fn has_gateway(&self) -> bool {
+        self.gateway.is_some()
+    }
+
+    /// Returns the address of the node's sync gateway, or `None` if it has none.
+    pub(super) fn gateway(&self) -> Result<Option<Address>, ConfigError> {
+        let address = |template: &Template| self.checked_gateway(&template.resolve(&process_environment)?);
+        self.gateway.as_ref().map(address).transpose().map_err(|problem| self.error(problem))
+    }
+
+    /// The gateway faces the internet, so it never shares a port with the node's other addresses.
+    fn checked_gateway(&self, text: &str) -> Result<Address, ConfigProblem> {
+        let address = Address::parse(&self.gateway_key(), text)?;
+        let own = [(self.peer_key(), Some(self.peer.clone())), (self.admin_key(), self.admin().ok())];
+        match own.into_iter().find(|(_, other)| other.as_ref().is_some_and(|other| other.overlaps(&address)))
+        {
+            Some((other, _)) => Err(ConfigProblem::Clash {
+                key: self.gateway_key(),
+                other,
+                what: format!("both listen at {address}"),
+                fix: "use a different port for each".to_owned(),
+            }),
+            None => Ok(address),
+        }
     }
 
     /// Returns the node's data directory. A relative path starts at the configuration file's directory.

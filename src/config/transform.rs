@@ -128,7 +128,7 @@ fn is_excluded(tables: &TableFilter, name: &TableName) -> bool {
     !TableFilter::new(out.chain(["*".to_owned()])).chooses(name)
 }
 
-fn table_name(key: &str, text: &str) -> Result<TableName, ConfigProblem> {
+pub(super) fn table_name(key: &str, text: &str) -> Result<TableName, ConfigProblem> {
     let name = text.split_once('.').map(|(schema, table)| TableName::new(schema, table));
     let plain = |name: &TableName| {
         let sound = |part: &str| !part.is_empty() && !part.contains(['*', '?', '!']) && part.len() <= 192;
