@@ -14,3 +14,4 @@ pub mod peer;
 pub mod rows;
 pub mod statement;
 pub mod stream;
+pub mod tree;
