@@ -60,7 +60,7 @@ const fn series(rule: &'static str, metric: &'static str, test: SeriesTest) -> S
     SeriesRule { rule, metric, only: None, test, of_node: false }
 }
 
-const SERIES_RULES: [SeriesRule; 13] = {
+const SERIES_RULES: [SeriesRule; 16] = {
     use SeriesTest::{AboveZero, Rose};
     let stopped: Option<(&str, &[&str])> = Some(("state", &["stopped"]));
     let minute = Duration::from_secs(60);
@@ -78,6 +78,9 @@ const SERIES_RULES: [SeriesRule; 13] = {
         series("WeftMergeLeftOut", metrics::SHARD_MERGES_UNFIT.name, Rose(QUARTER_HOUR)),
         series(SITES_DIFFER, metrics::VERIFY_DIFFERENT.name, AboveZero),
         series("WeftTableDiffers", metrics::VERIFY_TABLE_DIFFERENT.name, AboveZero),
+        series("WeftGlobalLogStalled", metrics::GLOBAL_STALLED.name, AboveZero),
+        series("WeftGlobalTableOmitted", metrics::GLOBAL_OMITTED_TABLES.name, AboveZero),
+        series("WeftGlobalPartialXa", metrics::GLOBAL_PARTIAL_XA.name, Rose(QUARTER_HOUR)),
         series("WeftTablesUnverified", metrics::VERIFY_UNVERIFIED_TABLES.name, AboveZero),
         SeriesRule { only: stopped, ..series(FEED_STOPPED, metrics::FEED_STATE.name, AboveZero) },
         SeriesRule {
@@ -271,6 +274,9 @@ mod tests {
             sample("weft_verify_table_different_keys", &[channel, ("table", "shop.a, \"b\"\nc")], 4.0),
             sample("weft_verify_table_different_keys", &[channel, ("table", "shop.gone")], f64::NAN),
             sample("weft_verify_unverified_tables", &[channel, database], 1.0),
+            sample("weft_global_stalled", &[database], 1.0),
+            sample("weft_global_omitted_tables", &[database], 1.0),
+            sample("weft_global_partial_xa_transactions_total", &[database], 1.0),
             sample("weft_orphans_unresolved", &[channel, database], 1.0),
             sample("weft_feed_state", &[("feed", "f"), ("state", "stopped")], 1.0),
             sample("weft_feed_refusals_total", &[("feed", "f"), ("code", "410")], 1.0),

@@ -4,6 +4,7 @@ import { ask, may } from "./api.js";
 import { refusal } from "./dialogs.js";
 import { h } from "./dom.js";
 import { bytes, duration, typedMoment } from "./format.js";
+import { globalLog } from "./global.js";
 import { lagOf, stateOf } from "./health.js";
 import { live, route } from "./live.js";
 import { badge, empty, figure, heading, notice, takes, way } from "./parts.js";
@@ -16,7 +17,7 @@ export const title = ({ name }) => name;
 const place = (name) => `/v1/instances/${encodeURIComponent(name)}`;
 
 export function enter({ name }, redraw) {
-  shown = { name, servers: null, schema: null, trouble: null, searchTrouble: null, redraw };
+  shown = { name, servers: null, members: null, schema: null, trouble: null, searchTrouble: null, redraw };
   return load();
 }
 
@@ -32,12 +33,13 @@ async function attempt(errorField, work) {
   page.redraw();
 }
 
-const load = () => attempt("trouble", async (page) => (page.servers = (await ask(place(page.name))).servers));
+const load = () => attempt("trouble", async (page) => ({ servers: page.servers, members: page.members } = await ask(place(page.name))));
 
 export function view({ name }) {
   const { report } = live;
-  const { servers, trouble } = shown;
+  const { servers, members, trouble } = shown;
   if (trouble?.status === 404 && !servers) return empty(`There is no database ${name}`, "The database may have been removed from the configuration.");
+  if (members) return [heading(name, `Global binlog of ${members.join(", ")}`), globalLog(name), directions(report, name)];
   const sources = report.sources.filter((one) => one.instance === name);
   return [
     heading(name, servers && `${servers.length > 1 ? "Servers" : "Server"}: ${servers.join(", ")}`),
