@@ -14,6 +14,7 @@ pub mod copier;
 pub mod direction;
 pub mod direction_report;
 pub mod feed;
+pub mod gateway;
 pub mod history;
 pub mod job;
 pub mod link;

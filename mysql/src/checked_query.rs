@@ -5,7 +5,7 @@
 //! Weft's queries use it.
 
 use mysql_async::prelude::{FromValue, Queryable};
-use mysql_async::{Conn, Error, Params, QueryResult, Row, TextProtocol, Value};
+use mysql_async::{BinaryProtocol, Conn, Error, Params, QueryResult, Row, TextProtocol, Value};
 
 /// The maximum number of characters of a query, and of a value, that an error message quotes.
 const QUERY_CHARS: usize = 300;
@@ -180,6 +180,15 @@ pub(crate) async fn row_by_row(
     query_text: String,
 ) -> Result<QueryResult<'_, 'static, TextProtocol>, Error> {
     conn.query_iter(query_text).await
+}
+
+/// Like [`row_by_row`], for a prepared statement.
+pub(crate) async fn prepared_row_by_row(
+    conn: &mut Conn,
+    query_text: String,
+    values: Vec<Value>,
+) -> Result<QueryResult<'_, 'static, BinaryProtocol>, Error> {
+    conn.exec_iter(query_text, Params::from(values)).await
 }
 
 /// A statement as text.

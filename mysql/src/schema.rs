@@ -250,6 +250,17 @@ CREATE TABLE IF NOT EXISTS `weft`.`ddl` (
 /// The `outcome` of a row of [`DDL`] that represents all statements in a gap that the direction skipped.
 pub(crate) const SKIPPED_GAP: &str = "gap";
 
+/// The secret with which the sync gateway signs its clients' offsets. Created when an application is first served.
+pub const GATEWAY: WeftTable = WeftTable {
+    name: "gateway",
+    create: "\
+CREATE TABLE IF NOT EXISTS `weft`.`gateway` (
+  `name` VARCHAR(64) NOT NULL,
+  `secret` VARBINARY(64) NOT NULL,
+  PRIMARY KEY (`name`)
+) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
+};
+
 /// The approvals of the migrations that were run at this instance. Created with the first.
 pub const MIGRATION: WeftTable = WeftTable {
     name: "migration",

@@ -9,6 +9,7 @@ use weft_actors::copier::sites::CopyRequest;
 use weft_actors::ports::CallHandler;
 
 use crate::barrier::request::BarrierRequest;
+use crate::node::app_source;
 use crate::node::configuration::{database_checks, version_sync};
 use crate::node::homes::request::HomeRequest;
 use crate::node::operators::conflicts::ConflictRequest;
@@ -100,6 +101,10 @@ impl CallHandler for RequestDispatcher {
                 }
                 RequestKind::Homes => {
                     serve(own, payload, |asked| self.state.homes.router.route::<HomeRequest>(asked)).await
+                }
+                RequestKind::Apps => {
+                    let runtime = self.state.current.get();
+                    serve(own, payload, |asked| app_source::answer(&runtime, asked)).await
                 }
                 RequestKind::NodeDrains => serve(own, payload, |asked| drains.agree(asked)).await,
                 RequestKind::Keys => match &self.keys {

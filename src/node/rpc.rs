@@ -66,10 +66,12 @@ pub enum RequestKind {
     Switchovers = b'S',
     /// Positions and watermarks, for a barrier.
     Barriers = b'W',
+    /// Table definitions, snapshot pages and fences for the sync gateway.
+    Apps = b'A',
 }
 
 impl RequestKind {
-    const ALL: [RequestKind; 26] = [
+    const ALL: [RequestKind; 27] = [
         RequestKind::Group,
         RequestKind::Orders,
         RequestKind::Conflicts,
@@ -96,6 +98,7 @@ impl RequestKind {
         RequestKind::Homes,
         RequestKind::Switchovers,
         RequestKind::Barriers,
+        RequestKind::Apps,
     ];
 
     /// Splits a request into its kind and payload. Returns `None` for an unknown kind, which a newer release

@@ -18,7 +18,7 @@ use crate::binlog::refill::BinlogRefill;
 use crate::history::{HistoryError, HistoryItem, HistoryReader};
 use crate::ports::{BufferError, SourceError};
 
-pub(super) struct FeedFrames {
+pub(crate) struct FeedFrames {
     pub args: Arc<ReplicatorArgs>,
     /// The feed's tables, as they are configured.
     tables: TableFilter,

@@ -8,8 +8,8 @@
 //! | `reader` | Produces the feed's lines on demand. |
 
 pub mod failover;
-mod frames;
+pub(crate) mod frames;
 pub mod reader;
-mod start;
+pub(crate) mod start;
 #[cfg(test)]
 mod tests;

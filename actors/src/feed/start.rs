@@ -26,7 +26,7 @@ const DOMAINS_WITHIN_BYTES: u64 = 16 << 20;
 const FRAMES_PER_TURN: u32 = 256;
 
 /// Returns the position after which the reader starts, with the SCN that it has in this node's history.
-pub(super) async fn find(frames: &mut FeedFrames, start: FeedStart) -> Result<FeedPosition, FeedError> {
+pub(crate) async fn find(frames: &mut FeedFrames, start: FeedStart) -> Result<FeedPosition, FeedError> {
     let (mut newest, until) = (frames.args.newest.subscribe(), Instant::now() + BEHIND_MAX);
     if matches!(&start, FeedStart::After(at) if at.instance != frames.args.id) {
         let detail =
@@ -64,7 +64,7 @@ pub(super) async fn find(frames: &mut FeedFrames, start: FeedStart) -> Result<Fe
 }
 
 /// The position after the transaction with this SCN.
-pub(super) fn at(frames: &FeedFrames, scn: Scn) -> Result<FeedPosition, FeedError> {
+pub(crate) fn at(frames: &FeedFrames, scn: Scn) -> Result<FeedPosition, FeedError> {
     let header = header_from(frames, scn)?.filter(|header| header.scn == scn);
     Ok(FeedPosition { gtid: header.and_then(|header| header.gtid), ..frames.at(scn) })
 }
@@ -147,7 +147,7 @@ async fn go_on(
 }
 
 /// The header of the transaction at this SCN, or else of the next one.
-pub(super) fn header_from(frames: &FeedFrames, scn: Scn) -> Result<Option<TransactionHeader>, FeedError> {
+pub(crate) fn header_from(frames: &FeedFrames, scn: Scn) -> Result<Option<TransactionHeader>, FeedError> {
     let before = Scn { log_pos: scn.log_pos.saturating_sub(1), ..scn };
     if frames.args.buffer.oldest().is_none_or(|oldest| before < oldest) {
         return Ok(None);

@@ -44,6 +44,7 @@ use crate::admin::feeds::{FeedCommanded, FeedRequest, FeedTable, FeedVerb, Feeds
 use crate::node::rpc::Rpc;
 use crate::node::runtime::{CurrentRuntime, Runtime};
 pub use commands::FeedOrders;
+pub(super) use pace::pause_after;
 use registry::FeedRegistry;
 pub use relay::Relays;
 use response::FeedResponse;

@@ -34,7 +34,7 @@ static BEGAN: LazyLock<Instant> = LazyLock::new(Instant::now);
 pub(super) async fn keep_ration(runtime: &Runtime) {
     let processors = std::thread::available_parallelism().map_or(1, |count| count.get() as u32);
     let mut before = None;
-    while !runtime.neighbours.deployment.feeds.is_empty() {
+    while !runtime.neighbours.deployment.feeds.is_empty() || !runtime.shape_sessions.is_empty() {
         let catches_up = runtime.workers.iter().any(|worker| worker.has_channel_catching_up(WallClock.now()));
         // The file is read only during a catch-up, which takes milliseconds with many processors. The machine
         // counts as busy until the second sample.
@@ -47,6 +47,14 @@ pub(super) async fn keep_ration(runtime: &Runtime) {
         before = ticks;
         sleep(LOOK_EVERY).await;
     }
+}
+
+/// Charges other work to the readers' budget, and returns how long that work must pause.
+pub(in crate::node) fn pause_after(runtime: &Runtime, worked: Duration) -> Duration {
+    let pause = runtime
+        .reader_ration
+        .update(|ration| ration.as_mut().map(|ration| ration.spend(BEGAN.elapsed(), worked)));
+    pause.unwrap_or_default()
 }
 
 pub(super) struct PacedReader {
