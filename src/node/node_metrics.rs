@@ -64,8 +64,8 @@ pub fn show_compared(deployment: &Deployment, found: &[Compared], now: Micros) -
     Ok(())
 }
 
-/// Returns the Prometheus text without the series of channels, feeds and instances that are no longer
-/// configured, because the recorder never drops a series. The result of a comparison becomes NaN instead,
+/// Returns the Prometheus text without the series of channels, feeds, applications and instances that are no
+/// longer configured, because the recorder never drops a series. The result of a comparison becomes NaN instead,
 /// because its alert looks back for a day.
 pub fn without_removed(deployment: &Deployment, text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
@@ -97,6 +97,7 @@ pub fn samples_without_removed(deployment: &Deployment, mut samples: Vec<MetricS
 fn is_removed<'a>(deployment: &Deployment, label: impl Fn(&'static str) -> Option<&'a str>) -> bool {
     label("channel").is_some_and(|name| !deployment.channels.contains_key(name))
         || label("feed").is_some_and(|name| !deployment.feeds.contains_key(name))
+        || label("app").is_some_and(|name| !deployment.apps.contains_key(name))
         || label("database").is_some_and(|name| !deployment.instances.contains_key(name))
 }
 
