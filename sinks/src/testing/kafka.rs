@@ -21,7 +21,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 type Errand = Box<dyn FnOnce(&MockCluster<'static, DefaultProducerContext>) + Send>;
 
 /// Three brokers on loopback, which other processes reach too.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct MockKafka {
     /// Sends tasks to the thread that owns the cluster, which is not `Send`. The thread exits when this
     /// channel closes.

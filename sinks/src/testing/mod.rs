@@ -5,14 +5,24 @@
 //! was observed.
 
 mod child;
+mod http;
 #[cfg(feature = "kafka")]
 mod kafka;
+#[cfg(feature = "kafka")]
+mod kafka_gate;
 mod port;
 mod rabbitmq;
 mod redis;
+mod registry;
+#[cfg(feature = "kafka")]
+mod sasl;
 
+pub use http::{HttpRequest, serve_http};
 #[cfg(feature = "kafka")]
 pub use kafka::{KafkaRecord, MockKafka};
+#[cfg(feature = "kafka")]
+pub use kafka_gate::{CreatedTopic, GateOptions, KafkaGate};
 pub use port::FreePort;
 pub use rabbitmq::{QueuedMessage, RabbitMqServer};
 pub use redis::RedisServer;
+pub use registry::{MockRegistry, RegistryContents};

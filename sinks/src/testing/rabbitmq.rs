@@ -72,6 +72,16 @@ impl RabbitMqServer {
         self.port.number()
     }
 
+    /// Runs `rabbitmqctl`, and returns what it prints.
+    pub fn control(&self, arguments: &[&str]) -> String {
+        let mut command = Command::new(PROGRAM.replace("rabbitmq-server", "rabbitmqctl"));
+        command.args(["--node", "weft@localhost", "--silent"]).args(arguments);
+        command.env("HOME", self.directory.path()).env("ERL_EPMD_PORT", self.epmd_port.number().to_string());
+        let output = command.output().expect("it is installed with the server");
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    }
+
     pub fn kill(&mut self) {
         self.process = None;
     }

@@ -10,12 +10,14 @@ use super::child::{ChildProcess, is_installed};
 use super::port::FreePort;
 
 const PROGRAM: &str = "/usr/bin/redis-server";
+const SENTINEL_FILE: &str = "sentinel.conf";
 
 /// A Redis without a password, which keeps what it has acknowledged when it is killed.
 #[derive(Debug)]
 pub struct RedisServer {
     process: Option<ChildProcess>,
     settings: Vec<String>,
+    is_sentinel: bool,
     port: FreePort,
     directory: TempDir,
 }
@@ -28,14 +30,27 @@ impl RedisServer {
 
     /// With more arguments, such as `["--appendonly", "no"]`.
     pub fn start_with(settings: &[&str]) -> Option<RedisServer> {
-        is_installed(PROGRAM).then(|| {
-            let settings = settings.iter().map(ToString::to_string).collect();
-            let directory =
-                TempDir::with_prefix("weft-redis-").expect("the temporary directory can be written");
-            let mut server = RedisServer { process: None, settings, port: FreePort::take(), directory };
-            server.restart();
-            server
-        })
+        is_installed(PROGRAM).then(|| RedisServer::run(settings, None))
+    }
+
+    /// Starts a Sentinel that alone decides when the primary has failed, and knows it by this name.
+    pub fn sentinel_of(name: &str, primary: &RedisServer) -> RedisServer {
+        let monitor = format!("sentinel monitor {name} 127.0.0.1 {} 1", primary.port());
+        let patience =
+            format!("sentinel down-after-milliseconds {name} 2000\nsentinel failover-timeout {name} 5000");
+        RedisServer::run(&[], Some(&format!("{monitor}\n{patience}\n")))
+    }
+
+    fn run(settings: &[&str], sentinel: Option<&str>) -> RedisServer {
+        let settings = settings.iter().map(ToString::to_string).collect();
+        let directory = TempDir::with_prefix("weft-redis-").expect("the temporary directory can be written");
+        if let Some(config) = sentinel {
+            std::fs::write(directory.path().join(SENTINEL_FILE), config).expect("the directory is ours");
+        }
+        let (is_sentinel, port) = (sentinel.is_some(), FreePort::take());
+        let mut server = RedisServer { process: None, settings, is_sentinel, port, directory };
+        server.restart();
+        server
     }
 
     pub fn url(&self) -> String {
@@ -54,6 +69,9 @@ impl RedisServer {
     pub fn restart(&mut self) {
         self.kill();
         let mut command = Command::new(PROGRAM);
+        if self.is_sentinel {
+            command.args([SENTINEL_FILE, "--sentinel"]);
+        }
         command.current_dir(&self.directory).args([
             "--bind",
             "127.0.0.1",
@@ -64,7 +82,9 @@ impl RedisServer {
         command.args(["--save", "", "--appendonly", "yes", "--appendfsync", "no"]);
         command.args(["--auto-aof-rewrite-percentage", "0"]).args(&self.settings);
         let mut process = ChildProcess::spawn(command, self.directory.path().join("log"));
-        process.wait_until(|printed| printed.contains("Ready to accept connections"));
+        process.wait_until(|printed| {
+            printed.contains("Ready to accept connections") || printed.contains("+monitor")
+        });
         self.process = Some(process);
     }
 

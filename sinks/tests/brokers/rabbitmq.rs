@@ -9,8 +9,8 @@ use weft_sinks::testing::{FreePort, QueuedMessage, RabbitMqServer};
 use weft_sinks::{Message, SinkOptions};
 
 use crate::{
-    Certificate, PASSWORD, PATIENCE, assert_fails, impatient_once_served, of_size, options, publish, rows,
-    take_over,
+    Certificate, PASSWORD, PATIENCE, SHORT, assert_fails, check, impatient_once_served, of_size, options,
+    publish, rows, take_over,
 };
 
 fn as_queued(messages: &[Message]) -> Vec<QueuedMessage> {
@@ -35,6 +35,7 @@ async fn what_is_confirmed_is_kept_and_what_is_not_says_why() {
     what_is_missing_is_named_with_the_command_that_makes_it(&server).await;
     only_what_no_queue_took_is_sent_again(&server).await;
     a_wrong_login_stops(&server).await;
+    a_check_finds_a_user_who_may_not_write_and_delivers_nothing(&server).await;
     a_message_over_the_limit_is_found_in_its_batch(&server).await;
     a_full_queue_is_waited_for(&server).await;
     server.bind("changes", "tls", "tls").await;
@@ -135,19 +136,37 @@ async fn confirmed_messages_outlive_a_kill_in_their_order(server: &mut RabbitMqS
     assert!(server.take("kept").await == as_queued(&batch));
 }
 
+async fn a_check_finds_a_user_who_may_not_write_and_delivers_nothing(server: &RabbitMqServer) {
+    server.bind("changes", "checked", "checked").await;
+    check(&options(&server.url()), "checked").await.unwrap();
+    assert_eq!(server.take("checked").await, []);
+    server.control(&["set_permissions", "guest", ".*", "^$", ".*"]);
+    assert_fails(check(&options(&server.url()), "checked").await, "Stopped", "may write to the exchange");
+    server.control(&["set_permissions", "guest", ".*", ".*", ".*"]);
+}
+
 #[tokio::test]
-async fn a_broker_that_is_short_of_memory_is_said_to_be() {
+async fn a_broker_that_is_short_of_memory_is_waited_for_on_the_same_connection() {
     let Some(server) = RabbitMqServer::start_with("vm_memory_high_watermark.absolute = 1MB") else { return };
     server.bind("changes", "all", "#").await;
-    let began = Instant::now();
-    let outcome = loop {
+    let (batch, began) = (rows("a", 0..9), Instant::now());
+    loop {
         let mut publisher = impatient_once_served(&options(&server.url()), &[]).await;
-        let outcome = publisher.publish(&rows("a", 0..9), "").await;
-        // On a busy machine the broker may take longer than the short timeout to say that it blocks.
-        let is_silent = outcome.as_ref().is_err_and(|error| error.to_string().contains("did not respond"));
-        if !is_silent || began.elapsed() > PATIENCE {
-            break outcome;
+        let (hindrance, mut publishing) = (publisher.hindrance(), publisher.publish(&batch, ""));
+        tokio::select! {
+            outcome = &mut publishing => {
+                // On a busy machine the broker may take longer than the short timeout to say that it blocks.
+                assert_fails(outcome, "Unreachable", "did not respond");
+                assert!(began.elapsed() < PATIENCE, "the broker never said that it blocks");
+                continue;
+            }
+            () = hindrance.wait_for(Option::is_some) => {}
         }
-    };
-    assert_fails(outcome, "Unreachable", "rabbitmq-diagnostics alarms");
+        assert_fails(Err::<(), _>(hindrance.get().unwrap()), "Unreachable", "rabbitmq-diagnostics alarms");
+        assert!(tokio::time::timeout(SHORT * 2, &mut publishing).await.is_err(), "it did not wait");
+        server.control(&["set_vm_memory_high_watermark", "0.9"]);
+        publishing.await.unwrap();
+        break;
+    }
+    assert!(server.take("all").await.ends_with(&as_queued(&batch)));
 }

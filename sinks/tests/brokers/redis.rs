@@ -6,7 +6,8 @@ use weft_sinks::SinkOptions;
 use weft_sinks::testing::{FreePort, RedisServer};
 
 use crate::{
-    Certificate, PASSWORD, assert_fails, impatient_once_served, of_size, options, publish, rows, take_over,
+    Certificate, PASSWORD, assert_fails, check, impatient_once_served, of_size, options, publish, rows,
+    take_over,
 };
 
 fn ids(server: &RedisServer, stream: &str) -> Vec<String> {
@@ -195,4 +196,40 @@ async fn a_redis_that_may_evict_streams_is_refused_at_connection_and_when_its_po
     server.ask::<()>(&["CONFIG", "SET", "maxmemory-policy", "noeviction"]);
     publish(&options, &rows("a", 1..2)).await.unwrap();
     assert_eq!(ids(&server, "a"), ["p:0", "p:1"]);
+}
+
+#[tokio::test]
+async fn a_redis_with_default_tls_settings_gets_the_client_certificate() {
+    let (own, client, port) = (Certificate::like_openssls(2999), Certificate::new(), FreePort::take());
+    let (cert, key, ca, port) =
+        (own.file("cert"), own.file("key"), client.file("cert"), port.number().to_string());
+    let settings =
+        ["--tls-port", &port, "--tls-cert-file", &cert, "--tls-key-file", &key, "--tls-ca-cert-file", &ca];
+    let Some(server) = RedisServer::start_with(&settings) else { return };
+    let without = SinkOptions {
+        ca: Some(own.made.cert.pem().into()),
+        ..options(&format!("rediss://127.0.0.1:{port}"))
+    };
+    // A busy Redis may reject the connection only after Weft has stopped waiting for that.
+    let began = Instant::now();
+    while !take_over(&without, 1).await.is_err_and(|error| error.to_string().contains("`cert` and `key`")) {
+        assert!(began.elapsed() < crate::PATIENCE, "no error has the advice");
+    }
+    publish(&SinkOptions { identity: Some(client.identity()), ..without }, &rows("a", 0..1)).await.unwrap();
+    assert_eq!(ids(&server, "a"), ["p:0"]);
+}
+
+#[tokio::test]
+async fn a_check_finds_missing_permissions_and_does_not_disturb_the_owner() {
+    let Some(server) = RedisServer::start() else { return };
+    let (mut owner, _) = take_over(&options(&server.url()), 1).await.unwrap();
+    let allowed = "on >sesame ~weft:* ~a +info +eval +hincrby +hset +hget +hmget +type +xdel";
+    server.ask::<()>(&Vec::from_iter(["ACL", "SETUSER", "weft"].into_iter().chain(allowed.split(' '))));
+    let restricted = options(&format!("redis://weft:{PASSWORD}@127.0.0.1:{}", server.port()));
+    assert_fails(check(&restricted, "a").await, "Stopped", "may not run XADD on a");
+    server.ask::<()>(&["ACL", "SETUSER", "weft", "+xadd"]);
+    assert_fails(check(&restricted, "b").await, "Stopped", "grant the user");
+    check(&restricted, "a").await.unwrap();
+    owner.publish(&rows("a", 0..1), "first").await.unwrap();
+    assert_eq!(ids(&server, "a"), ["p:0"]);
 }

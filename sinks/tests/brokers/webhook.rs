@@ -6,16 +6,17 @@ use std::time::{Duration, SystemTime};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
+use weft_sinks::testing::serve_http;
 use weft_sinks::{SinkError, SinkOptions};
 
-use crate::{Certificate, PASSWORD, assert_fails, options, publish, rows, take_over};
+use crate::{Certificate, PASSWORD, assert_fails, check, of_size, options, publish, rows, take_over};
 
 /// Heads and bodies.
-type Requests = Arc<Mutex<Vec<(String, String)>>>;
+pub type Requests = Arc<Mutex<Vec<(String, String)>>>;
 
 /// Starts a server that replies to each request with `status`, which may be followed by headers, and `body`.
 /// Returns its address and the requests.
-async fn listen(status: &str, body: &str, tls: Option<TlsAcceptor>) -> (String, Requests) {
+pub async fn listen(status: &str, body: &str, tls: Option<TlsAcceptor>) -> (String, Requests) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (address, requests) = (listener.local_addr().unwrap().to_string(), Requests::default());
     let answer = format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
@@ -97,7 +98,7 @@ async fn the_status_says_what_the_caller_does_next() {
     for (kind, statuses) in [
         ("Unreachable", &[408, 429, 500, 502, 503][..]),
         ("Stopped", &[301, 302, 307, 401, 403, 404, 405]),
-        ("Refused", &[400, 409, 413, 422]),
+        ("Refused", &[400, 409, 422]),
     ] {
         for status in statuses {
             let outcome = answered(&format!("{status} So\r\nlocation: /elsewhere"), "", 2).await;
@@ -131,10 +132,72 @@ async fn a_refusal_has_the_start_of_the_body_without_the_secrets_that_it_repeats
 #[tokio::test]
 async fn https_is_checked_against_the_given_authority() {
     let certificate = Certificate::new();
-    let key = certificate.made.signing_key.serialize_der().try_into().unwrap();
-    let config = rustls::ServerConfig::builder().with_no_client_auth();
-    let config = config.with_single_cert(vec![certificate.made.cert.der().clone()], key).unwrap();
-    let (address, requests) = listen("200 OK", "", Some(Arc::new(config).into())).await;
+    let (address, requests) = listen("200 OK", "", Some(certificate.serving(None).into())).await;
     certificate.is_needed_and_enough_for(&format!("https://{address}"), &rows("", 0..1)).await;
     assert_eq!(requests.lock().unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn a_certificate_that_is_the_given_authority_is_trusted_until_it_expires() {
+    for (last_year, is_trusted) in [(2999, true), (2001, false)] {
+        let certificate = Certificate::like_openssls(last_year);
+        let (address, _) = listen("200 OK", "", Some(certificate.serving(None).into())).await;
+        let url = format!("https://{address}");
+        let trusting =
+            |ca: &Certificate| SinkOptions { ca: Some(ca.made.cert.pem().into()), ..options(&url) };
+        assert_eq!(publish(&trusting(&certificate), &rows("", 0..1)).await.is_ok(), is_trusted);
+        let same_name = trusting(&Certificate::like_openssls(2999));
+        assert_fails(publish(&same_name, &rows("", 0..1)).await, "Stopped", "`ca` to the authority");
+    }
+}
+
+#[tokio::test]
+async fn a_webhook_gets_the_client_certificate_and_the_headers() {
+    let (server, client) = (Certificate::new(), Certificate::new());
+    let (address, requests) = listen("200 OK", "", Some(server.serving(Some(&client)).into())).await;
+    let (ca, headers) = (Some(server.made.cert.pem().into()), vec![("X-Api-Key".to_owned(), "7".to_owned())]);
+    let without = SinkOptions { ca, headers, ..options(&format!("https://{address}")) };
+    assert!(publish(&without, &rows("", 0..1)).await.is_err());
+    publish(&SinkOptions { identity: Some(client.identity()), ..without }, &rows("", 0..1)).await.unwrap();
+    let requests = requests.lock().unwrap();
+    assert!(requests.len() == 1 && requests[0].0.contains("x-api-key: 7\r\n"), "{requests:?}");
+}
+
+#[tokio::test]
+async fn the_size_that_a_webhook_accepts_is_remembered_and_accepted_lines_are_not_repeated() {
+    // The numbers of accepted lines and of refusals, and whether the webhook has asked for a pause.
+    let seen = Arc::new(Mutex::new((0, 0, false)));
+    let noted = seen.clone();
+    let address = serve_http(move |request| {
+        let (lines, refusals, has_paused) = &mut *noted.lock().unwrap();
+        let status = if request.body.len() > 10_000 {
+            *refusals += 1;
+            413
+        } else if *lines > 20 && !std::mem::replace(has_paused, true) {
+            429
+        } else {
+            *lines += request.body.lines().count();
+            200
+        };
+        (status, String::new())
+    });
+    let (mut publisher, _) = take_over(&options(&format!("http://{address}")), 1).await.unwrap();
+    let batch = of_size(999, rows("", 0..64));
+    assert_fails(publisher.publish(&batch, "").await, "Unreachable", "429");
+    let unsent = publisher.take_unsent().unwrap();
+    for messages in [&unsent, &batch, &batch] {
+        publisher.publish(messages, "").await.unwrap();
+    }
+    assert_eq!(*seen.lock().unwrap(), (3 * 64, 3, true));
+    let too_large = [rows("", 0..2), of_size(10_001, rows("", 2..3))].concat();
+    assert_fails(publisher.publish(&too_large, "").await, "Refused { index: Some(2)", "returned 413");
+}
+
+#[tokio::test]
+async fn a_check_posts_an_empty_batch_and_fails_only_if_that_is_not_about_its_content() {
+    for (status, is_usable) in [("200 OK", true), ("400 Empty", true), ("401 No", false), ("404 No", false)] {
+        let (address, requests) = listen(status, "", None).await;
+        assert_eq!(check(&options(&format!("http://{address}")), "").await.is_ok(), is_usable, "{status}");
+        assert_eq!(requests.lock().unwrap()[0].1, "");
+    }
 }
