@@ -10,6 +10,7 @@ pub mod cli;
 pub mod config;
 pub mod copy;
 pub mod error;
+pub mod gateway;
 pub mod gossip;
 pub mod history;
 pub mod log;

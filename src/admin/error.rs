@@ -1,4 +1,4 @@
-//! The errors that keep the HTTP server at the admin address from starting.
+//! The errors that keep an HTTP server of the node from starting.
 
 use std::io;
 
@@ -17,4 +17,15 @@ pub enum AdminError {
         "another metrics recorder is already installed in this process; run the node in a process of its own"
     )]
     OtherRecorder,
+}
+
+impl AdminError {
+    /// Explains why the address in the configuration key `key` cannot be bound.
+    pub fn of_bind(key: &str, address: &Address, cause: io::Error) -> AdminError {
+        let (key, address) = (key.to_owned(), address.clone());
+        match cause.kind() {
+            io::ErrorKind::AddrInUse => AdminError::InUse { key, address },
+            _ => AdminError::Bind { key, address, cause },
+        }
+    }
 }

@@ -91,8 +91,6 @@ impl AdminServer {
 /// Binds the first of the host's addresses that works. The standard listener sets `SO_REUSEADDR`, so a
 /// restart does not wait for old connections, and a port with another listener is still refused.
 fn bind(key: &str, address: &Address) -> Result<TcpListener, AdminError> {
-    TcpListener::bind((address.host.as_str(), address.port)).map_err(|cause| match cause.kind() {
-        io::ErrorKind::AddrInUse => AdminError::InUse { key: key.to_owned(), address: address.clone() },
-        _ => AdminError::Bind { key: key.to_owned(), address: address.clone(), cause },
-    })
+    TcpListener::bind((address.host.as_str(), address.port))
+        .map_err(|cause| AdminError::of_bind(key, address, cause))
 }

@@ -1,4 +1,4 @@
-//! TLS for the admin address and the binlog server, with certificates that are reloaded when their files
+//! TLS for the admin address, the gateway and the binlog server, with certificates that are reloaded when their files
 //! change. It also extracts the names from a client's certificate.
 
 use std::any::Any;
@@ -42,7 +42,11 @@ impl AdminTls {
         let by_certificate = files.ca.is_some();
         warn_if_open(&files.key);
         let watched = Watched::open(
-            if files.cert.key.starts_with("admin") { "[admin] tls" } else { "binlog.tls" },
+            match files.cert.key.split('.').next() {
+                Some("admin") => "[admin] tls",
+                Some("gateway") => "gateway.tls",
+                _ => "binlog.tls",
+            },
             all,
             move || read(&files),
         )?;
