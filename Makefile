@@ -35,6 +35,7 @@ test-eighth: test-deps
 test-all: test-deps lint short-demo
 	./scripts/install-debezium
 	./scripts/install-applications
+	./scripts/install-consumers
 	cargo nextest run --workspace --profile all
 	./scripts/test-versions
 	./scripts/differential 20m

@@ -26,13 +26,13 @@ const MYSQL_REPLICA: &str = "SELECT @@GLOBAL.SERVER_ID; SET @master_heartbeat_pe
 const BINLOG_TOOL: &str = "SELECT VERSION(); SET @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE'; \
     SET @mariadb_slave_capability=4";
 /// With mysql-binlog-connector-java, which Debezium has too.
-const MAXWELL: &str = "SHOW VARIABLES LIKE 'server_id'; SHOW VARIABLES LIKE 'log_bin'; SHOW VARIABLES LIKE 'binlog_format'; \
+pub const MAXWELL: &str = "SHOW VARIABLES LIKE 'server_id'; SHOW VARIABLES LIKE 'log_bin'; SHOW VARIABLES LIKE 'binlog_format'; \
     SHOW VARIABLES LIKE 'read_only'; SHOW VARIABLES LIKE 'gtid_mode'; SELECT @@server_id as server_id; \
     select @@lower_case_table_names; select @@character_set_server; SHOW MASTER STATUS; SHOW BINARY LOG STATUS; SHOW BINARY LOGS; \
     show global variables like 'gtid_purged'; SELECT @@global.gtid_purged; show global variables like 'binlog_checksum'; \
     set @master_binlog_checksum= @@global.binlog_checksum; select @@server_id; set @master_heartbeat_period=10000000000; \
     set net_write_timeout=600";
-const CANAL: &str = "set wait_timeout=9999999; set net_write_timeout=7200; set net_read_timeout=7200; set names 'binary'; \
+pub const CANAL: &str = "set wait_timeout=9999999; set net_write_timeout=7200; set net_read_timeout=7200; set names 'binary'; \
     set @master_binlog_checksum= @@global.binlog_checksum; set @slave_uuid=uuid(); SET @mariadb_slave_capability='4'; \
     SET @master_heartbeat_period=15000000000; select @@global.binlog_checksum; show binlog events limit 1";
 const GO_MYSQL: &str = "SHOW GLOBAL VARIABLES LIKE 'BINLOG_CHECKSUM'; SET @master_binlog_checksum='NONE', \

@@ -2,6 +2,7 @@
 
 mod advice;
 mod clients;
+mod connectors;
 mod dumps;
 mod failover;
 mod files;
