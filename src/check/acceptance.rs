@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::finding::{Finding, Level};
-use crate::config::{Channel, Deployment, Feed};
+use crate::config::{App, Channel, Deployment, Feed};
 
 /// The code of the finding for an instance whose database does not answer.
 pub const UNREACHABLE: &str = "unreachable";
@@ -14,6 +14,8 @@ pub const NOT_CHECKED: &str = "not-checked";
 const FEED_CODES: [&str; 3] = ["grant-feed", "feed-transform", "cascade"];
 /// Codes that are about the binlog server, which no channel uses.
 const ARCHIVE_CODES: [&str; 2] = ["archive-account", "archive-galera"];
+/// Starts the codes that are about an application of the sync gateway.
+const APP_PREFIX: &str = "app-";
 /// A refusal quotes this many errors, and counts the rest.
 const QUOTED_MAX: usize = 5;
 
@@ -28,6 +30,7 @@ impl<Code: AsRef<str>> Finding<Code> {
                 channel.directions.iter().any(|direction| Some(direction.to.as_str()) == instance)
             }
             Some(name) => *name == channel.name,
+            None if code.starts_with(APP_PREFIX) => false,
             None => is_at_an_end && !FEED_CODES.contains(&code) && !ARCHIVE_CODES.contains(&code),
         }
     }
@@ -37,6 +40,12 @@ impl<Code: AsRef<str>> Finding<Code> {
         self.channel.is_none()
             && self.instance.as_ref() == Some(&feed.from)
             && FEED_CODES.contains(&self.code.as_ref())
+    }
+
+    /// Whether the finding is about an application of an instance that this application uses.
+    pub fn concerns_app(&self, app: &App) -> bool {
+        self.code.as_ref().starts_with(APP_PREFIX)
+            && self.instance.as_ref().is_some_and(|own| app.instances.contains(own))
     }
 
     /// Whether the channel's `accept` lists the finding. An unreachable database cannot be accepted there, because it
