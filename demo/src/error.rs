@@ -36,6 +36,8 @@ pub enum DemoError {
     Http(#[from] reqwest::Error),
     #[error("{0} did not exit with status 0 within 10 s of SIGTERM: {1}")]
     NotDrained(String, String),
+    #[error("cannot listen on a port of 127.0.0.1: {0}; start the demo again")]
+    Listen(io::Error),
     #[error("interrupted")]
     Interrupted,
     #[error("cannot install signal handlers: {0}")]

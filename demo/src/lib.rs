@@ -13,6 +13,7 @@
 //! | [`probe`] | Measures the lag. |
 //! | [`settle`], [`compare`] | Wait until everything is applied, and compare the sites. |
 //! | [`progress`], [`report`] | Print the progress and the final report. |
+//! | [`web`] | The variant that serves a web page at each site. |
 
 mod compare;
 mod directory;
@@ -26,6 +27,7 @@ mod run;
 mod servers;
 mod settle;
 pub mod sites;
+pub mod web;
 mod workload;
 mod writer;
 

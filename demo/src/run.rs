@@ -30,7 +30,7 @@ pub async fn show(
     write_for: Duration,
     progress: &DemoProgress,
 ) -> Result<DemoReport, DemoError> {
-    let ports = start_servers(processes, directory, progress).await?;
+    let ports = start_servers(processes, directory, workload::schema(), progress).await?;
     let config = write_config(directory, &ports)?;
     progress.step(&format!("starting two nodes, {}-1 and {}-1", SITES[0], SITES[1]));
     for (site, ports) in ports.iter().enumerate() {
@@ -77,9 +77,11 @@ pub async fn show(
     })
 }
 
-async fn start_servers(
+/// Starts both servers, and runs the statements of `schema` on the first.
+pub(super) async fn start_servers(
     processes: &mut DemoProcesses,
     directory: &Path,
+    schema: Vec<String>,
     progress: &DemoProgress,
 ) -> Result<[SitePorts; 2], DemoError> {
     progress.step(&format!("starting two MariaDB servers in {}", directory.display()));
@@ -95,7 +97,7 @@ async fn start_servers(
     }
     let failed = |cause| DemoError::Query { site: SITES[0], doing: "creating the tables", cause };
     let mut conn = processes.servers[0].conn().await?;
-    for statement in workload::schema() {
+    for statement in schema {
         conn.query_drop(statement).await.map_err(failed)?;
     }
     conn.disconnect().await.map_err(failed)?;

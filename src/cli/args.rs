@@ -318,6 +318,9 @@ pub struct DemoArgs {
     /// Empty or new directory in which to keep the demo's files; by default, a temporary one is used
     #[arg(long, value_name = "DIR")]
     pub dir: Option<PathBuf>,
+    /// Serve a web page with a shared list at each site, until Ctrl+C is pressed
+    #[arg(long, conflicts_with = "duration")]
+    pub web: bool,
 }
 
 #[derive(Debug, clap::Args)]
