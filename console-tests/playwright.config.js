@@ -8,8 +8,9 @@ export default defineConfig({
   testDir: ".",
   // Each project runs against its own sites.
   projects: [
-    { name: "pages", testIgnore: ["failover.spec.js", "traffic.spec.js"] },
+    { name: "pages", testIgnore: ["failover.spec.js", "global.spec.js", "traffic.spec.js"] },
     { name: "failover", testMatch: "failover.spec.js" },
+    { name: "global", testMatch: "global.spec.js" },
     { name: "traffic", testMatch: "traffic.spec.js" },
   ],
   outputDir: `${output}/failures`,

@@ -1,6 +1,7 @@
 //! Tests which configuration files are accepted, and the error messages for those that are not.
 
 mod channels;
+mod global;
 mod security;
 
 use std::path::Path;
@@ -177,7 +178,7 @@ fn an_unknown_key_is_refused_with_its_path_and_what_is_allowed_there() {
         parse(&with("peer  =", "peeer =")).expect_err("refused"),
         ConfigProblem::UnknownKey {
             key: "sites.sh.nodes.sh-1.peeer".to_owned(),
-            allowed: "peer, advertise, admin, data, zone".to_owned()
+            allowed: "peer, advertise, admin, gateway, data, zone".to_owned()
         }
     );
     let top = refusal(&with("cluster =", "clutser = \"x\"\ncluster ="));
