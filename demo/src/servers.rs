@@ -58,19 +58,22 @@ pub fn require() -> Result<(), DemoError> {
     ["mariadbd", "mariadb-install-db"].into_iter().try_for_each(|program| find(program).map(drop))
 }
 
-/// Makes the data directories of all sites under `directory`: one is initialised, the others are
+/// Makes the data directories of the servers with these names under `directory`: one is initialised, the others are
 /// copies of it.
 ///
 /// # Errors
 /// MariaDB is not there, or the files cannot be written.
-pub async fn prepare(directory: &Path) -> Result<(), DemoError> {
-    let first = data_directory(directory, SITES[0]);
+pub async fn prepare(directory: &Path, names: &[&str]) -> Result<(), DemoError> {
+    for path in names.iter().map(|name| directory.join(name)) {
+        std::fs::create_dir(&path).map_err(|cause| DemoError::Files { path, cause })?;
+    }
+    let first = data_directory(directory, names[0]);
     let mut install = tokio::process::Command::new(find("mariadb-install-db")?);
     // Without `--force`, the installer requires that the host name resolves.
     install.args(["--no-defaults", "--force", "--auth-root-authentication-method=normal", "--skip-test-db"]);
     install.args(LAYOUT).args(run_as()).arg(format!("--datadir={}", first.display()));
     finish("mariadb-install-db", install).await?;
-    for site in &SITES[1..] {
+    for site in &names[1..] {
         let mut copy = tokio::process::Command::new("cp");
         copy.args(["-a", "--reflink=auto"]).arg(&first).arg(data_directory(directory, site));
         finish("cp", copy).await?;
@@ -97,6 +100,16 @@ impl DemoServer {
     /// it answers.
     pub async fn start(directory: &Path, site: &'static str, port: u16) -> Result<DemoServer, DemoError> {
         let server_id = SITES.iter().position(|name| *name == site).map_or(1, |index| index + 1);
+        DemoServer::start_as(directory, site, server_id, port).await
+    }
+
+    /// Like [`DemoServer::start`], for a server with any name.
+    pub async fn start_as(
+        directory: &Path,
+        site: &'static str,
+        server_id: usize,
+        port: u16,
+    ) -> Result<DemoServer, DemoError> {
         let own = directory.join(site);
         let mut command = Command::new(find("mariadbd")?);
         command.arg("--no-defaults").args(run_as()).args(LAYOUT);

@@ -85,16 +85,27 @@ impl DemoNode {
         let id = format!("{}-1", SITES[site]);
         let directory = config.parent().unwrap_or(Path::new("."));
         let log = directory.join(SITES[site]).join("node.log");
+        DemoNode::start_as(config, id, log, ports.admin, &[])
+    }
+
+    /// Starts any node of the configuration, with these environment variables.
+    pub fn start_as(
+        config: &Path,
+        id: String,
+        log: PathBuf,
+        admin: u16,
+        variables: &[(&str, String)],
+    ) -> Result<DemoNode, DemoError> {
         let output = log_file(&log)?;
         let errors = output.try_clone().map_err(|cause| DemoError::Files { path: log.clone(), cause })?;
         let mut command = Command::new(program()?);
-        command.arg("node").arg("--config").arg(config).args(["--node", &id]);
+        command.arg("node").arg("--config").arg(config).args(["--node", &id]).envs(variables.iter().cloned());
         command.stdin(Stdio::null()).stdout(output).stderr(errors);
         let process =
             Process::spawn(command).map_err(|cause| DemoError::Start { program: id.clone(), cause })?;
         // A proxy from the environment must not be used for a loopback address.
         let http = reqwest::Client::builder().no_proxy().timeout(HTTP_TIMEOUT).build()?;
-        let admin = AdminUrl { http, base: format!("http://127.0.0.1:{}", ports.admin) };
+        let admin = AdminUrl { http, base: format!("http://127.0.0.1:{admin}") };
         Ok(DemoNode { process, id, log, admin })
     }
 
@@ -158,7 +169,7 @@ impl DemoNode {
 }
 
 impl AdminUrl {
-    async fn get(&self, path: &str) -> Result<reqwest::Response, reqwest::Error> {
+    pub(crate) async fn get(&self, path: &str) -> Result<reqwest::Response, reqwest::Error> {
         self.http.get(format!("{}{path}", self.base)).send().await
     }
 
