@@ -141,6 +141,17 @@ stop_codes! {
     /// Replicas cannot connect to the binlog server.
     BinlogServerClosed = "binlog-server-closed",
 
+    /// A branch of an XA transaction is still prepared, and a global binlog waits for it.
+    XaUndecided = "xa-undecided",
+    /// XA transactions of a global binlog wait for each other.
+    XaMisused = "xa-misused",
+    /// A shard's rows do not fit the merged table of a global binlog.
+    ShardsDiffer = "shards-differ",
+    /// A member has lost changes that a global binlog has or needs.
+    GlobalChangesLost = "global-changes-lost",
+    /// The reachable nodes lack a part of a global binlog that was released.
+    GlobalLogLost = "global-log-lost",
+
     /// A fault in Weft itself.
     InternalError = "internal-error",
     /// The reason comes from another release, which gave it no code that this one knows.
