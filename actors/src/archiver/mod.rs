@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join3};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use weft_core::capture::binlog::resume::CapturedServer;
@@ -99,10 +99,16 @@ impl Archiver {
     /// Runs until it is dropped. `serve` starts the work that needs a loaded archive, such as the binlog server. It is
     /// restarted together with the rest after a panic.
     pub async fn run<'a>(&'a self, serve: impl Fn() -> BoxFuture<'a, ()>) {
+        self.run_with(move || join3(self.keep_filling(), self.keep_sharing(), serve()).map(drop).boxed())
+            .await;
+    }
+
+    /// Like [`Archiver::run`], but it only loads and tidies the archive. `work` must fill it.
+    pub async fn run_with<'a>(&'a self, work: impl Fn() -> BoxFuture<'a, ()>) {
         let report = |panicked: Panicked| {
             self.report(ArchiveTask::Filling, Some(Reason::internal("archiving the binlog", panicked)));
         };
-        job::restart_after_panics(RESTART_AFTER_PANIC, || self.load_and_run(serve()).boxed(), report).await;
+        job::restart_after_panics(RESTART_AFTER_PANIC, || self.load_and_run(work()).boxed(), report).await;
     }
 
     /// Answers another node that mirrors this archive.
@@ -146,13 +152,13 @@ impl Archiver {
         &*self.args.archive
     }
 
-    async fn load_and_run(&self, serve: BoxFuture<'_, ()>) {
+    async fn load_and_run(&self, work: BoxFuture<'_, ()>) {
         while let Err(error) = in_place(|| self.archive().load()) {
             self.report(ArchiveTask::Filling, Some(StopCode::NodeStorage.because(error.to_string())));
             sleep(LOAD_AGAIN_AFTER).await;
         }
         self.report(ArchiveTask::Filling, None);
-        tokio::join!(self.keep_filling(), self.keep_tidying(), self.keep_sharing(), serve);
+        tokio::join!(self.keep_tidying(), work);
     }
 
     async fn keep_filling(&self) {

@@ -11,7 +11,6 @@ use weft_core::common::stop::{Reason, StopCode};
 use weft_mysql::archive::ArchivedServers;
 use weft_mysql::serve::BinlogServer;
 use weft_mysql::servers::Servers;
-use weft_storage::archive::DiskArchive;
 
 use super::archive_lag::MeasuredLead;
 use crate::node::rpc::Rpc;
@@ -25,6 +24,7 @@ pub(super) struct InstanceArchive {
     /// They are not shared with capture, which keeps its own record of the primary.
     pub servers: Arc<Servers>,
     pub archiver: Archiver,
+    readable: Arc<dyn Archive>,
     /// None if no replica is attached, or the database cannot be compared with the archive.
     pub lead: SharedCell<Option<MeasuredLead>>,
     pub server: OnceLock<BinlogServer>,
@@ -45,11 +45,16 @@ impl InstanceArchive {
             clock: Arc::new(WallClock),
         });
         let (lead, server, is_open) = Default::default();
-        InstanceArchive { plan, servers, archiver, lead, server, is_open }
+        let readable: Arc<dyn Archive> = match &plan.log.0 {
+            Some(log) => log.released(),
+            None => plan.archive.0.clone(),
+        };
+        InstanceArchive { plan, servers, archiver, readable, lead, server, is_open }
     }
 
-    pub fn archive(&self) -> &Arc<DiskArchive> {
-        &self.plan.archive.0
+    /// What readers may see of the archive.
+    pub fn archive(&self) -> &Arc<dyn Archive> {
+        &self.readable
     }
 
     /// Returns whether the archive is about to open. An archive with a problem may stay closed until an

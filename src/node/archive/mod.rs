@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `threads` | The thread pool on which all of this runs. |
 //! | `peers` | The requests with which nodes copy archives from each other. |
+//! | `global_log` | Starts and stops the merger of a global instance. |
 //! | `archive_lag` | Measures how far the database is ahead of the archive. |
 //! | `instance_archive` | One archive and its status. |
 //! | `server` | Listens for replicas. |
@@ -12,6 +13,7 @@
 
 mod archive_lag;
 mod files;
+mod global_log;
 mod instance_archive;
 mod peers;
 mod server;
@@ -26,7 +28,10 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 use weft_actors::archiver::ArchiveDuty;
 use weft_actors::archiver::mirror::ArchiveRequest;
+use weft_actors::global::GlobalLog;
+use weft_actors::global::message::LogReply;
 use weft_actors::metrics;
+use weft_actors::site::Group;
 use weft_actors::status::archive::ArchiveStatus;
 use weft_core::capture::binlog::resume::CapturedServer;
 use weft_core::cluster::site::Member;
@@ -36,6 +41,7 @@ use crate::admin::CommandError;
 use crate::admin::binlogs::{BinlogBytes, BinlogFile, Binlogs};
 use crate::node::rpc::Rpc;
 use crate::node::runtime::{CurrentRuntime, Runtime};
+use global_log::{AttendedLog, GlobalLogReply, GlobalLogRequest};
 use instance_archive::InstanceArchive;
 use peers::ArchiveReply;
 
@@ -43,6 +49,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 pub struct NodeArchives {
     current: CurrentRuntime,
+    group: Group,
     rpc: Rpc,
     /// The running archives, by instance.
     all: Mutex<BTreeMap<String, RunningArchive>>,
@@ -56,8 +63,8 @@ struct RunningArchive {
 }
 
 impl NodeArchives {
-    pub fn new(current: CurrentRuntime, rpc: Rpc) -> NodeArchives {
-        NodeArchives { current, rpc, all: Mutex::default(), ending: tokio::sync::Mutex::default() }
+    pub fn new(current: CurrentRuntime, group: Group, rpc: Rpc) -> NodeArchives {
+        NodeArchives { current, group, rpc, all: Mutex::default(), ending: tokio::sync::Mutex::default() }
     }
 
     fn all(&self) -> MutexGuard<'_, BTreeMap<String, RunningArchive>> {
@@ -95,7 +102,12 @@ impl NodeArchives {
                 }
             });
         }
+        let (mut logs, view) = (AttendedLog::all(runtime), self.group.view());
         while !runtime.archives.is_empty() {
+            for log in &mut logs {
+                let site = view.borrow().members.clone();
+                log.update(runtime, &site, &self.rpc);
+            }
             for instance_archive in runtime.archives.keys().filter_map(|name| self.of(name)) {
                 let now = duty(runtime, &instance_archive.plan.instance);
                 instance_archive
@@ -114,6 +126,22 @@ impl NodeArchives {
             .spawn(async move { ArchiveReply(instance_archive.archiver.answer(request).await) }.boxed())
             .await
             .unwrap_or_default()
+    }
+
+    /// The log of a global instance of this site.
+    pub fn global(&self, instance: &str) -> Option<Arc<GlobalLog>> {
+        self.of(instance)?.plan.log.0.clone()
+    }
+
+    /// Handles the request of another node's merger.
+    pub async fn answer_merger(&self, GlobalLogRequest(request): GlobalLogRequest) -> GlobalLogReply {
+        let Some(log) = self.global(&request.head.instance) else {
+            return GlobalLogReply(LogReply::failed(
+                "its configuration lacks the global instance".to_owned(),
+            ));
+        };
+        let answered = threads::handle().spawn_blocking(move || log.answer(&request)).await;
+        GlobalLogReply(answered.unwrap_or_else(|error| LogReply::failed(error.to_string())))
     }
 
     /// Returns the instances whose archives are not running with the current configuration yet.
@@ -172,7 +200,17 @@ impl Binlogs for NodeArchives {
 
 async fn run(instance_archive: Arc<InstanceArchive>) {
     let instance_archive = &*instance_archive;
-    instance_archive.archiver.run(move || server::run(instance_archive).boxed()).await;
+    let serve = move || server::run(instance_archive).boxed();
+    let Some(log) = &instance_archive.plan.log.0 else { return instance_archive.archiver.run(serve).await };
+    let copy_and_merge = move || {
+        async move {
+            // The node must count as started before the port opens, because that needs a majority of the nodes.
+            instance_archive.is_open.set(true);
+            log.run(serve).await;
+        }
+        .boxed()
+    };
+    instance_archive.archiver.run_with(copy_and_merge).await;
 }
 
 fn duty(runtime: &Runtime, instance: &str) -> ArchiveDuty {

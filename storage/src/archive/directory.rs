@@ -21,11 +21,18 @@ const FORMAT: u16 = 1;
 const PLAIN: &str = "";
 const PACKED: &str = "zst";
 const ABOUT: &str = "json";
+const TERM_FILE: &str = "term";
 
 #[derive(Serialize, Deserialize)]
 struct Description<T> {
     format: u16,
     file: T,
+}
+
+#[derive(Serialize, Deserialize)]
+struct StoredPromise {
+    format: u16,
+    term: u64,
 }
 
 pub(super) struct ArchiveDirectory {
@@ -108,6 +115,23 @@ impl ArchiveDirectory {
         let text =
             serde_json::to_vec(&Description { format: FORMAT, file }).expect("plain data is always JSON");
         write_atomically(&self.path(file.number, ABOUT), &text).map_err(self.failure(file.number))
+    }
+
+    /// The term that [`ArchiveDirectory::promise`] has stored, or 0.
+    pub fn promised(&self) -> Result<u64, StoreError> {
+        let path = self.directory.join(TERM_FILE);
+        match fs::read(&path).and_then(|text| Ok(serde_json::from_slice::<StoredPromise>(&text)?)) {
+            Ok(stored) => Ok(stored.term),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
+            Err(error) => Err(failed(&path, &error)),
+        }
+    }
+
+    pub fn promise(&self, term: u64) -> Result<(), StoreError> {
+        let text =
+            serde_json::to_vec(&StoredPromise { format: FORMAT, term }).expect("plain data is always JSON");
+        let path = self.directory.join(TERM_FILE);
+        write_atomically(&path, &text).map_err(|error| failed(&path, &error))
     }
 
     pub fn remove(&self, number: u32) -> Result<(), StoreError> {

@@ -5,12 +5,14 @@
 //! | `NUMBER.json` | The format version of all three files, and an [`ArchiveFile`]. It is written after the head of the binlog file, and deleted first. |
 //! | `NUMBER` | The binlog file, as its server wrote it. |
 //! | `NUMBER.zst` | The compressed file, once another file follows it. See `blocks`. |
+//! | `term` | Only in a global binlog: the format version, and the lowest term of a merger that the node accepts. |
 //!
-//! The newest file is not synced. Whatever a crash loses of it is fetched again from the server or from
+//! Except in a global binlog, the newest file is not synced. Whatever a crash loses of it is fetched again from the server or from
 //! another node.
 
 mod blocks;
 mod directory;
+mod global;
 #[cfg(test)]
 mod tests;
 
