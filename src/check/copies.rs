@@ -77,7 +77,7 @@ impl CheckedSites for DirectSites<'_> {
             match question {
                 PlanRequest::Planned(direction) => Ok(json!(open().await?.jobs(&direction).await?.planned)),
                 PlanRequest::Tables(tables, question) => {
-                    run_table_request(&question, &mut open().await?, &tables, &[]).await
+                    run_table_request(&question, open().await?.into(), &tables, &[]).await
                 }
                 PlanRequest::Read(statement) => {
                     let mut reader = Reader::open(&primary).await.map_err(CopyError::Interrupted)?;

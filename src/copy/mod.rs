@@ -8,6 +8,7 @@
 //! | `route` | Works out how other channels affect the copy of a table. |
 //! | `surplus` | Counts the rows that a job would delete. |
 //! | `table_requests` | Runs the planner's requests on a server. |
+//! | `source` | Reads the tables of a server or of a global instance. |
 //! | `instance` | Chooses the server of an instance. |
 //! | `ports`, `comparisons` | Implement the copier's ports. |
 //! | `blocked` | Names the stopped or paused direction that blocks a copy. |
@@ -19,5 +20,6 @@ pub mod listing;
 pub mod plan;
 mod ports;
 pub mod route;
+pub mod source;
 pub mod surplus;
 pub mod table_requests;

@@ -24,6 +24,8 @@ use super::route::CopyRoute;
 
 const UNTRANSLATED: &str = "Weft does not translate table definitions between MySQL and MariaDB";
 const UNREADABLE: &str = "Weft cannot read the definition that SHOW CREATE TABLE prints for this table";
+const NOT_EMPTY: &str =
+    "a global instance can be copied only into a missing or empty table; add --anew to replace the table";
 const GARBLED: &str = "SHOW CREATE TABLE prints ? in place of emoji and some other bytes in this table's \
                        definition, and you must restore them";
 
@@ -92,7 +94,12 @@ impl CopyPlanner<'_> {
             // The target's ledger may know rows that its table has lost.
             terms.is_shared |= route.channel.is_two_way() || bridges;
             terms.source_yields = order.right.as_ref().is_some_and(|right| right != from);
-            let refused = match options.refusal(&pair, terms) {
+            // The terms of a global source are those of a fan-in, but its table may be replaced as a whole.
+            let is_fan_in = terms.is_fan_in && !route.is_from_global();
+            let refused = match options.refusal(&pair, CopyConditions { is_fan_in, ..terms }) {
+                None if route.is_from_global() && !order.anew && !pair.is_target_empty() => {
+                    Some(NOT_EMPTY.to_owned())
+                }
                 None if order.anew => self.refuse_if_tied(&pair.into).await?,
                 refused => refused,
             };

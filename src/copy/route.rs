@@ -40,6 +40,10 @@ impl<'a> CopyRoute<'a> {
         self.channel.directions[0] == *self.direction
     }
 
+    pub fn is_from_global(self) -> bool {
+        self.deployment.global(&self.direction.from).is_some()
+    }
+
     pub fn tables(self) -> TableFilter {
         self.channel.tables_at(&self.direction.from)
     }
@@ -97,7 +101,9 @@ impl<'a> CopyRoute<'a> {
 
     pub fn terms(self, table: &TableName) -> CopyConditions {
         let is_shared = self.bringing(&self.direction.to, &self.target_of(table)).len() > 1;
-        let is_fan_in = is_shared && !self.channel.is_two_way() && self.scope(table).is_err();
+        // The members of a global instance each contribute their own rows too.
+        let is_fan_in =
+            self.is_from_global() || is_shared && !self.channel.is_two_way() && self.scope(table).is_err();
         CopyConditions { is_shared, is_fan_in, source_yields: false }
     }
 

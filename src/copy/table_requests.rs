@@ -9,7 +9,8 @@ use weft_actors::node::fill::CopyError;
 use weft_core::capture::ddl::online_tools::helper_finder::HelperFinder;
 use weft_core::common::catalog::CatalogEntry;
 use weft_core::common::tables::TableFilter;
-use weft_mysql::apply::table_session::TableSession;
+
+use super::source::SourceSession;
 
 /// `catalog` is empty where the instance is not captured.
 ///
@@ -17,7 +18,7 @@ use weft_mysql::apply::table_session::TableSession;
 /// The server does not answer.
 pub async fn run_table_request(
     question: &TableQuestion,
-    session: &mut TableSession,
+    mut session: SourceSession,
     tables: &TableFilter,
     catalog: &[Arc<CatalogEntry>],
 ) -> Result<Value, CopyError> {
@@ -27,8 +28,8 @@ pub async fn run_table_request(
             json!((HelperFinder::of(catalog, session.name_case().await?), all))
         }
         TableQuestion::Tables { without } => json!(session.tables(tables, without).await?),
-        TableQuestion::Schemas => json!(session.schemas(tables).await?),
+        TableQuestion::Schemas => json!(session.into_server()?.schemas(tables).await?),
         TableQuestion::Inspect(names) => json!(session.inspect(names).await?),
-        TableQuestion::IsTied(name) => json!(session.is_tied(name).await?),
+        TableQuestion::IsTied(name) => json!(session.into_server()?.is_tied(name).await?),
     })
 }

@@ -1,4 +1,4 @@
-//! Reads the existing rows of a feed's tables from the primary, in chunks, for a reader that starts with
+//! Reads the existing rows of a feed's tables from the primary or a global instance's members, in chunks, for a reader that starts with
 //! `after=copy`.
 
 use std::sync::Arc;
@@ -20,8 +20,8 @@ use weft_core::outputs::feed::error::{FeedError, FeedErrorKind};
 use weft_core::outputs::feed::existing::ExistingChunk;
 use weft_core::outputs::feed::position::{CopyCursor, FeedPosition};
 use weft_core::outputs::feed::select::FeedView;
-use weft_mysql::apply::table_session::TableSession;
-use weft_mysql::servers::Servers;
+
+use crate::copy::source::{SourceSession, TableOrigin};
 
 /// A chunk of this size, including its keys and stamps, stays within a reader's memory limit.
 const CHUNK: ChunkSize = ChunkSize { rows: 2_000, bytes: 512 << 10 };
@@ -32,8 +32,8 @@ static SESSIONS: Semaphore = Semaphore::const_new(SESSIONS_MAX);
 
 pub(super) struct TableReader {
     args: Arc<ReplicatorArgs>,
-    servers: Arc<Servers>,
-    session: Option<(TableSession, SemaphorePermit<'static>)>,
+    origin: TableOrigin,
+    session: Option<(SourceSession, SemaphorePermit<'static>)>,
     /// The feed's tables in sorted order, or `None` if they must be listed first.
     tables: Option<Vec<TableName>>,
     /// The table that was read last, and how many of its rows fit a chunk.
@@ -53,13 +53,13 @@ impl<E: Into<CopyError>> From<E> for NotRead {
 }
 
 impl TableReader {
-    pub fn new(args: Arc<ReplicatorArgs>, servers: Arc<Servers>) -> TableReader {
-        TableReader { args, servers, session: None, tables: None, reading: None }
+    pub fn new(args: Arc<ReplicatorArgs>, origin: TableOrigin) -> TableReader {
+        TableReader { args, origin, session: None, tables: None, reading: None }
     }
 
     async fn chunk(
         &mut self,
-        session: &mut TableSession,
+        session: &mut SourceSession,
         view: &FeedView,
         cursor: CopyCursor,
     ) -> Result<ExistingChunk, NotRead> {
@@ -110,7 +110,7 @@ impl TableReader {
     /// position may invalidate it.
     async fn nothing(
         &self,
-        session: &mut TableSession,
+        session: &mut SourceSession,
         next: Option<CopyCursor>,
     ) -> Result<ExistingChunk, NotRead> {
         let high = captured_up_to(&self.args, session.position().await?).await.ok_or_else(not_captured)?;
@@ -131,7 +131,7 @@ impl TableReader {
                     ))
                 };
                 let permit = SESSIONS.try_acquire().map_err(busy)?;
-                (TableSession::open(self.servers.primary().endpoint, &self.args.instance).await?, permit)
+                (self.origin.open(&self.args.instance).await?, permit)
             }
         };
         let chunk = self.chunk(&mut session, view, cursor).await?;
@@ -144,12 +144,12 @@ impl TableReader {
 /// repeated, and a repeated insert into a table without a key would duplicate the row.
 pub(super) async fn require_keys(
     args: &ReplicatorArgs,
-    servers: &Servers,
+    origin: &TableOrigin,
     view: &FeedView,
 ) -> Result<(), FeedError> {
     let (view, instance) = (as_compared(args, view.clone()).await?, &args.instance);
     let list = async {
-        let mut session = TableSession::open(servers.primary().endpoint, instance).await?;
+        let mut session = origin.open(instance).await?.into_server()?;
         session.keyless_tables(&view.tables).await
     };
     let Ok(Ok(tables)) = timeout(SILENCE_MAX, list).await else {

@@ -13,8 +13,8 @@ use weft_core::common::scn::Scn;
 use weft_core::common::tables::TableName;
 use weft_core::outputs::feed::error::{FeedError, FeedErrorKind};
 use weft_core::outputs::feed::select::FeedView;
-use weft_mysql::apply::table_session::TableSession;
-use weft_mysql::servers::Servers;
+
+use crate::copy::source::TableOrigin;
 
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 
@@ -24,7 +24,7 @@ static FOUND: Mutex<BTreeSet<(String, Option<Scn>, TableName)>> = Mutex::new(BTr
 /// Asks the database only about tables that the schema history does not mention, and only until they are found.
 pub(super) async fn require_traceable(
     args: &ReplicatorArgs,
-    servers: &Servers,
+    origin: &TableOrigin,
     view: &FeedView,
 ) -> Result<(), FeedError> {
     if !view.transforms.hides_data() {
@@ -39,7 +39,7 @@ pub(super) async fn require_traceable(
         return Ok(());
     }
     let inspect = async {
-        let mut session = TableSession::open(servers.primary().endpoint, instance).await?;
+        let mut session = origin.open(instance).await?;
         session.inspect(&tables).await
     };
     let Ok(Ok(inspection)) = timeout(SILENCE_MAX, inspect).await else {

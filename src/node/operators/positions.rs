@@ -7,6 +7,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_actors::binlog::args::ReplicatorArgs;
 use weft_actors::direction_report::status::{DirectionStatus, Phase};
+use weft_actors::global::GlobalLog;
 use weft_actors::node::direction::RunningDirection;
 use weft_actors::node::instance_worker::InstanceWorker;
 use weft_core::capture::buffer::frame;
@@ -17,6 +18,7 @@ use weft_mysql::binlog_end::BinlogEnd;
 
 use crate::admin::CommandError;
 use crate::barrier::request::{BarrierReply, BarrierRequest, BarrierSites, CaptureGoal, SeenCommits};
+use crate::copy::source::{TableOrigin, global_end};
 use crate::node::peers::forward::{InstanceRequest, InstanceRouter, refused, unserved};
 use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
@@ -90,8 +92,14 @@ pub(super) async fn position(
         Some(goal) => goal,
         None => {
             let required = seen.gtids.parse::<GtidPosition>().map_err(|error| error.to_string())?;
-            let end = runtime.binlog_ends[&capture.instance].read(&required).await;
-            let Some(BinlogEnd { server_id, position }) = end.map_err(|error| error.to_string())? else {
+            let end = match runtime.table_origin(&capture.instance) {
+                TableOrigin::Global(_, log) => end_of_global(&log, &required).await,
+                TableOrigin::Server(_) => runtime.binlog_ends[&capture.instance]
+                    .read(&required)
+                    .await
+                    .map_err(|error| error.to_string()),
+            };
+            let Some(BinlogEnd { server_id, position }) = end? else {
                 return Ok(BarrierReply::Missing);
             };
             CaptureGoal { server_id, log_index: position.log_index, log_pos: position.log_pos }
@@ -103,6 +111,20 @@ pub(super) async fn position(
     }
     let position = capture.tip();
     Ok(if seen.scn > Some(position) { BarrierReply::Missing } else { BarrierReply::Reached(position) })
+}
+
+/// The end of a global binlog, or `None` if it lacks the required GTIDs.
+async fn end_of_global(log: &GlobalLog, required: &GtidPosition) -> Result<Option<BinlogEnd>, String> {
+    let behind = |_| "the global binlog is behind its members. Run weft instance show to see why".to_owned();
+    let end = tokio::time::timeout(3 * HOLD_MAX, global_end(log)).await.map_err(behind)?;
+    let (server_id, position) = end.map_err(|error| error.to_string())?;
+    Ok(log
+        .released()
+        .listing()
+        .gtids
+        .position()
+        .contains(required)
+        .then_some(BinlogEnd { server_id, position }))
 }
 
 /// Returns the transaction's GTID, which also identifies it on a promoted replica. Returns `None` if the

@@ -20,6 +20,7 @@ use crate::node::serving::webhook::HttpArbiter;
 use crate::peer::pem;
 use weft_mysql::apply::history::TargetHistory;
 use weft_mysql::apply::pending_conflicts::ServerConflicts;
+use weft_mysql::servers::Servers;
 
 /// Returns the instance's conflict resolver for the supervisor to start, or `None` if the instance decides no
 /// conflicts.
@@ -32,12 +33,14 @@ pub fn plan_for(
     homes: &LateHomeRules,
 ) -> Result<Option<Child>, NodeError> {
     let decides = deployment.decided_at(&here.captured.name).next().is_some();
-    decides.then(|| Ok(child(plan(deployment, here, homes)?))).transpose()
+    let servers = here.servers.clone().filter(|_| decides);
+    servers.map(|servers| Ok(child(plan(deployment, here, servers, homes)?))).transpose()
 }
 
 fn plan(
     deployment: &Deployment,
     here: &LocalInstance,
+    servers: Arc<Servers>,
     homes: &LateHomeRules,
 ) -> Result<Arc<ResolverArgs>, NodeError> {
     let instance = &deployment.instances[&here.captured.name];
@@ -47,9 +50,7 @@ fn plan(
     let history = TargetHistory::of(here.captured.args.buffer.clone());
     Ok(Arc::new(ResolverArgs {
         instance: instance.name.clone(),
-        pending_conflicts: Arc::new(
-            ServerConflicts::new(here.servers.clone(), &instance.name).with_history(history),
-        ),
+        pending_conflicts: Arc::new(ServerConflicts::new(servers, &instance.name).with_history(history)),
         ledger: here.captured.args.ledger.clone(),
         rules,
         metrics,

@@ -14,18 +14,18 @@ use weft_actors::copier::job_list::CopyJobList;
 use weft_actors::copier::sites::{moved, other_release};
 use weft_actors::node::fill::{ChunkQuery, ChunkSource, CopyError};
 use weft_actors::node::instance_worker::InstanceWorker;
+use weft_actors::ports::TargetError;
 use weft_core::apply::copy::chunk::Chunk;
 use weft_core::apply::copy::moves::TableMoves;
 use weft_core::common::scn::Scn;
-use weft_core::common::tables::{TableFilter, TableName};
+use weft_core::common::tables::{NameCase, TableFilter, TableName};
 use weft_core::transport::link::message::CALL_BYTES_MAX;
-use weft_mysql::apply::table_session::TableSession;
 
 use super::requests::{SILENCE_MAX, not_captured, require_captured};
 use super::snapshots::{OpenSnapshot, OpenSnapshots};
 use crate::copy::route::CopyRoute;
+use crate::copy::source::SourceSession;
 use crate::node::operators::repair::ServingNodes;
-use crate::node::operators::repair_requests::open;
 use crate::node::peers::forward::HOPS_MAX;
 use crate::node::rpc::{NodeRequest, Payload, RequestKind};
 use crate::node::runtime::Runtime;
@@ -84,7 +84,7 @@ struct IdleReader {
     instance: String,
     /// The table whose definition the session has cached.
     table: TableName,
-    session: TableSession,
+    session: SourceSession,
     since: Instant,
 }
 
@@ -145,16 +145,23 @@ impl ChunkReaders {
         let mut routes = CopyRoute::all(&runtime.neighbours.deployment);
         let is_sent = routes.any(|route| route.direction.from == instance && route.carries(&query.table));
         let capture = worker.captured.as_ref().filter(|_| is_sent).ok_or(CopyError::Dropped)?;
+        let origin = runtime.table_origin(&instance);
         let chunk = if of_snapshot {
             let snapshot = match &query.after {
                 Some(cursor) => self.snapshots.take(cursor)?,
                 None => {
-                    let mut session = open(runtime, worker).await?;
+                    let mut session = origin.open(&instance).await?.into_server()?;
                     let position = session.begin_snapshot(&query.table).await?;
                     let now = session.position().await?;
                     let high =
                         captured_up_to(&capture.args, now).await.ok_or_else(|| not_captured(worker))?;
-                    require_unmoved(&capture.args, &mut session, &query.table, (followed_to, high)).await?;
+                    require_unmoved(
+                        &capture.args,
+                        session.name_case().boxed(),
+                        &query.table,
+                        (followed_to, high),
+                    )
+                    .await?;
                     OpenSnapshot::read(session, query, (now.0, position))
                 }
             };
@@ -162,11 +169,17 @@ impl ChunkReaders {
         } else {
             let mut session = match self.take_idle(&instance, &query.table) {
                 Some(session) => session,
-                None => open(runtime, worker).await?,
+                None => origin.open(&instance).await?,
             };
-            let (rows, position) = session.chunk(&query).await?;
+            let (rows, position) = session.chunk_with_keys(&query, None).await?;
             let chunk = seal(&capture.args, rows, position).await.ok_or_else(|| not_captured(worker))?;
-            require_unmoved(&capture.args, &mut session, &query.table, (followed_to, chunk.high)).await?;
+            require_unmoved(
+                &capture.args,
+                session.name_case().boxed(),
+                &query.table,
+                (followed_to, chunk.high),
+            )
+            .await?;
             self.idle().push(IdleReader { instance, table: query.table, session, since: Instant::now() });
             chunk
         };
@@ -180,7 +193,7 @@ impl ChunkReaders {
         Ok(chunk.pack())
     }
 
-    fn take_idle(&self, instance: &str, table: &TableName) -> Option<TableSession> {
+    fn take_idle(&self, instance: &str, table: &TableName) -> Option<SourceSession> {
         let mut idle = self.idle();
         let at = (0..idle.len())
             .filter(|at| idle[*at].instance == instance)
@@ -192,12 +205,12 @@ impl ChunkReaders {
 /// See [`ChunkRequest::followed_to`]. Statements up to `high` count.
 async fn require_unmoved(
     capture: &ReplicatorArgs,
-    session: &mut TableSession,
+    name_case: BoxFuture<'_, Result<NameCase, TargetError>>,
     table: &TableName,
     (followed_to, high): (Option<Scn>, Scn),
 ) -> Result<(), CopyError> {
     let Some(after) = followed_to else { return Ok(()) };
-    let case = session.name_case().await?;
+    let case = name_case.await?;
     match TableMoves::of(&capture.buffer.catalog(), case, after, high).concern_table(table) {
         true => Err(moved(table)),
         false => Ok(()),

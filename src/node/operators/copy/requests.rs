@@ -19,6 +19,7 @@ use weft_mysql::apply::table_session::TableSession;
 use crate::admin::CommandError;
 use crate::copy::instance::ServedInstance;
 use crate::copy::route::CopyRoute;
+use crate::copy::source::{SourceSession, TableOrigin};
 use crate::copy::table_requests::run_table_request;
 use crate::node::peers::forward::{InstanceRequest, capture_is_behind, refused};
 use crate::node::rpc::RequestKind;
@@ -56,13 +57,13 @@ async fn carry_out(
         CopyRequest::Look { channel, tables, question } => {
             require_captured(runtime, worker, &channel, &tables)?;
             let catalog = capture().map(|capture| capture.buffer.catalog()).unwrap_or_default();
-            run_table_request(&question, &mut open(runtime, worker).await?, &tables, &catalog).await?
+            run_table_request(&question, open_source(runtime, worker).await?, &tables, &catalog).await?
         }
         CopyRequest::NewestVersion => json!(capture()?.ledger.newest_time()),
         CopyRequest::Tip => json!(gap::tip_after_gap(capture()?).ok_or_else(|| not_captured(worker))?),
         CopyRequest::Moves(_) if capture()?.status_cell.get().is_at_gap() => Value::Null,
         CopyRequest::Moves(after) => {
-            let mut session = open(runtime, worker).await?;
+            let mut session = open_source(runtime, worker).await?;
             let upto = captured_up_to(capture()?, session.position().await?)
                 .await
                 .ok_or_else(|| not_captured(worker))?;
@@ -70,7 +71,8 @@ async fn carry_out(
             json!(TableMoves::of(&capture()?.buffer.catalog(), case, after.unwrap_or(upto), upto))
         }
         CopyRequest::Objects(question) => {
-            let endpoint = runtime.servers[&worker.instance].primary().endpoint;
+            let endpoint =
+                runtime.servers.get(&worker.instance).ok_or_else(|| disagrees(worker))?.primary().endpoint;
             let look = weft_mysql::objects::at(&endpoint, &question).await;
             json!(look.map_err(|why| CopyError::Waits(format!("{}: {why}", worker.instance)))?)
         }
@@ -112,6 +114,14 @@ async fn of_direction(
 
 async fn open(runtime: &Runtime, worker: &InstanceWorker) -> Result<TableSession, CopyError> {
     ServedInstance { worker, servers: &runtime.servers[&worker.instance] }.open().await
+}
+
+/// Like [`open`], for an instance that may be a global one.
+async fn open_source(runtime: &Runtime, worker: &InstanceWorker) -> Result<SourceSession, CopyError> {
+    match runtime.table_origin(&worker.instance) {
+        TableOrigin::Server(_) => Ok(open(runtime, worker).await?.into()),
+        global @ TableOrigin::Global(..) => Ok(global.open(&worker.instance).await?),
+    }
 }
 
 /// Fails unless every future write to these tables will be captured for the channel, or capture is known to
