@@ -15,9 +15,12 @@ from urllib.parse import quote
 
 # Libraries in C that a crate brings along, and whose version it has behind the + of its own: name, licence, its text.
 BUNDLED = {
+    "openssl-src": ("openssl", "Apache-2.0", "openssl/LICENSE.txt"),
     "rdkafka-sys": ("librdkafka", "BSD-2-Clause", "librdkafka/LICENSES.txt"),
     "zstd-sys": ("zstd", "BSD-3-Clause", "zstd/LICENSE"),
 }
+# Crates that link a C library which a crate of their build brings along.
+BUILT_FROM = {"openssl-sys": "openssl-src"}
 LICENCE_FILE = re.compile(r"licen[cs]e|copying|copyright|notice", re.IGNORECASE)
 
 
@@ -78,6 +81,9 @@ def main(sbom_file, licences_file):
             note(f"{name} {version}", file.read_text(encoding="utf-8", errors="replace"))
         if not files:
             note(f"{name} {version}", f"{package['license']}. No text comes with the crate; see {package['repository']}")
+        if name in BUILT_FROM:
+            name, version = next(crate for crate in packages if crate[0] == BUILT_FROM[name])
+            folder = Path(packages[name, version]["manifest_path"]).parent
         if name in BUNDLED:
             library, licence, file = BUNDLED[name]
             its_version = re.search(r"\+\D*(.+)", version).group(1)
