@@ -1,5 +1,7 @@
-//! The HTTP handlers for `/v1/instances`. They show an instance's servers, status and schema history, switch
-//! it to a new primary, and skip a gap.
+//! The HTTP handlers for `/v1/instances`. They show an instance's servers, status and schema history, and
+//! switch it to a new primary.
+
+use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
@@ -7,11 +9,14 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use weft_actors::status::{ChannelStatus, SourceStatus};
 use weft_core::common::moment::Moment;
+use weft_core::outputs::global::status::MergerStatus;
 
 use super::access::Caller;
-use super::audit::{Change, carry_out, checked};
+use super::audit::{Change, checked};
+use super::globals::SyncedLog;
 use super::problem::Refusal;
-use super::state::{ApplyQuery, Done, reconfigure};
+use super::state::{ApplyQuery, reconfigure};
+use super::waits::WaitError;
 use super::{AdminState, CommandError, input, uncached_json};
 use crate::config::edit;
 use crate::watch::report::WatchedTable;
@@ -31,11 +36,14 @@ pub trait Instances: Send + Sync {
     /// # Errors
     /// That point is outside the schema history.
     fn schema(&self, wanted: SchemaQuery) -> BoxFuture<'_, Result<SchemaView, CommandError>>;
-    /// Restarts capture after a gap, without the lost changes.
+    /// Restarts capture after a gap, without the lost changes. A global instance abandons what its log waits for, and
+    /// returns a description of that.
     ///
     /// # Errors
     /// Capture is not stopped at a gap, or a channel reads from the instance.
-    fn skip(&self, instance: String) -> BoxFuture<'_, Result<(), CommandError>>;
+    fn skip(&self, instance: String) -> BoxFuture<'_, Result<Option<String>, CommandError>>;
+    /// Waits until a global binlog contains everything that its members have committed.
+    fn sync(&self, instance: String, within: Duration) -> BoxFuture<'_, Result<SyncedLog, WaitError>>;
     /// Returns the tables that are compared continuously, as reported by the nodes that compare them.
     fn watched(&self) -> BoxFuture<'_, Result<Vec<WatchedTable>, CommandError>>;
 }
@@ -48,6 +56,9 @@ pub struct InstancePlace {
     pub site: String,
     /// The host and port of each server, as listed in the configuration.
     pub servers: Vec<String>,
+    /// The members of a global instance, which has no servers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<String>,
 }
 
 /// The servers and the status of an instance.
@@ -62,6 +73,13 @@ pub struct InstanceView {
     pub sources: Vec<SourceStatus>,
     /// The directions that write to the instance or read from it.
     pub channels: Vec<ChannelStatus>,
+    /// The members of a global instance, which has no servers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<String>,
+    /// The state of a global instance's log, while a node merges it. docs/reference/global-binlog.md describes its fields.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Object>)]
+    pub global: Option<MergerStatus>,
 }
 
 /// The new primary server of an instance.
@@ -157,12 +175,21 @@ pub(super) async fn show(
     let missing =
         || CommandError::NotFound(format!("there is no instance {name}; use the full name, such as sh.main"));
     let place = state.instances().places().into_iter().find(|one| one.instance == name);
-    let InstancePlace { instance, site, servers } = place.ok_or_else(missing)?;
+    let InstancePlace { instance, site, servers, members } = place.ok_or_else(missing)?;
     let mut report = state.status();
     report.sources.retain(|source| source.instance == name);
     report.channels.retain(|channel| channel.from == name || channel.to == name);
     let (sources, channels) = (report.sources, report.channels);
-    Ok(uncached_json(StatusCode::OK, InstanceView { instance, site, servers, sources, channels }))
+    let mergers = report
+        .archives
+        .into_iter()
+        .filter(|archive| archive.instance == name)
+        .filter_map(|archive| archive.global);
+    let global = mergers.max_by_key(|merger| merger.term);
+    Ok(uncached_json(
+        StatusCode::OK,
+        InstanceView { instance, site, servers, sources, channels, members, global },
+    ))
 }
 
 pub(super) async fn switch(
@@ -182,17 +209,6 @@ pub(super) async fn switch(
     let stay = checked(state.as_ref(), &caller, (!query.dry_run).then_some(change), stay).await?;
     let edit = move |text: &str| edit::set_first_server(text, &instance, &to, &stay);
     reconfigure(&state, &caller, ("switch", subject), query, edit).await
-}
-
-pub(super) async fn skip(
-    caller: Caller,
-    path: web::Path<String>,
-    state: web::Data<dyn AdminState>,
-) -> Result<HttpResponse, Refusal> {
-    let instance = path.into_inner();
-    let change = Change { action: "skip", subject: format!("instance {instance}"), detail: String::new() };
-    carry_out(&state, &caller, change, |state| async move { state.instances().skip(instance).await }).await?;
-    Ok(uncached_json(StatusCode::OK, Done { done: true }))
 }
 
 /// The query of the route `schema`. The instance is in the path.

@@ -20,6 +20,7 @@
 //! | `nodes` | Drains and removes nodes. |
 //! | `instances` | The servers and schema history of instances, and switching the primary. |
 //! | `conflicts`, `verify`, `repairs`, `copies` | The conflict log, comparisons, repairs and copies. |
+//! | `globals` | Waiting for a global binlog, and skipping what an instance waits for. |
 //! | `waits` | Positions, and waiting until changes have arrived. |
 //! | `insights` | The last day's history, table statistics, and the resources of nodes. |
 //! | `console` | The files of the web console. |
@@ -39,6 +40,7 @@ pub mod copies;
 mod denials;
 mod error;
 pub mod feeds;
+pub mod globals;
 pub mod held;
 pub mod homes;
 mod input;

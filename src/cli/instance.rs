@@ -7,13 +7,16 @@ use super::apply::change;
 use super::args::{AdminArgs, CommonArgs, InstanceArgs, InstanceVerbArgs, SchemaArgs, SwitchArgs};
 use super::client::AdminClient;
 use super::text::none;
-use super::{binlog, check_instance, out, status};
+use super::{binlog, check_instance, global, out, status};
+use crate::admin::globals::Skipped;
 use crate::admin::instances::{
     ColumnView, InstancePlace, InstanceView, SchemaView, StatementView, SwitchBody, TableView,
 };
 use crate::admin::waits::InstancePosition;
 use crate::config::edit::check_host_port;
 use crate::error::Failure;
+
+const SKIP_MAX: std::time::Duration = std::time::Duration::from_secs(30);
 
 pub async fn run(args: &InstanceArgs) -> Result<u8, Failure> {
     match &args.verb {
@@ -24,6 +27,7 @@ pub async fn run(args: &InstanceArgs) -> Result<u8, Failure> {
         InstanceVerbArgs::Switch(args) => switch(args).await,
         InstanceVerbArgs::Replicas(args) => binlog::replicas(args).await,
         InstanceVerbArgs::Binlog(args) => binlog::binlog(args).await,
+        InstanceVerbArgs::Sync(args) => global::sync(args).await,
         InstanceVerbArgs::Skip(args) => skip(&args.name, &args.admin).await,
     }
 }
@@ -33,11 +37,17 @@ async fn list(common: &CommonArgs) -> Result<u8, Failure> {
     let instances: Vec<InstancePlace> = client.ask(client.get("/v1/instances")).await?;
     out::reply(&instances, common.json, |instances| {
         let mut text = Lines::default();
-        let row = |one: &InstancePlace| vec![one.instance.clone(), one.site.clone(), one.servers.join(", ")];
+        let row = |one: &InstancePlace| {
+            vec![one.instance.clone(), one.site.clone(), made_of(&one.servers, &one.members)]
+        };
         text.table(&["INSTANCE", "SITE", "SERVERS"], instances.iter().map(row));
         text
     })?;
     Ok(0)
+}
+
+fn made_of(servers: &[String], members: &[String]) -> String {
+    if members.is_empty() { servers.join(", ") } else { format!("global binlog of {}", members.join(", ")) }
 }
 
 async fn show(name: &str, common: &CommonArgs) -> Result<u8, Failure> {
@@ -45,8 +55,19 @@ async fn show(name: &str, common: &CommonArgs) -> Result<u8, Failure> {
     let client = AdminClient::new(&common.admin)?;
     let instance: InstanceView = client.ask(client.get(&format!("/v1/instances/{name}"))).await?;
     out::reply(&instance, common.json, |instance| {
-        let InstanceView { instance: name, site, servers, sources, channels } = instance;
-        let mut text = Lines::of(format!("{name} at site {site}: {}", servers.join(", ")));
+        let InstanceView { instance: name, site, servers, sources, channels, members, global: merger } =
+            instance;
+        let mut text = Lines::of(format!("{name} at site {site}: {}", made_of(servers, members)));
+        match merger {
+            Some(merger) => global::status(&mut text, name, merger),
+            None if !members.is_empty() => {
+                text.add(format!("no reachable node merges {name}; check its site in weft status"))
+            }
+            None => {}
+        }
+        if !members.is_empty() && sources.is_empty() {
+            return text;
+        }
         status::sources(&mut text, sources);
         for source in sources.iter().filter(|source| !source.gtid.is_empty()) {
             text.add(format!("{} captured GTIDs {}", source.node, source.gtid));
@@ -85,11 +106,11 @@ async fn switch(args: &SwitchArgs) -> Result<u8, Failure> {
 async fn skip(name: &str, admin: &AdminArgs) -> Result<u8, Failure> {
     check_instance(name)?;
     let client = AdminClient::new(admin)?;
-    client.send_checked(client.post(&format!("/v1/instances/{name}/skip"))).await?;
-    out::print(&Lines::of(format!(
-        "Weft will resume reading {name} within a few seconds, without the lost changes"
-    )))
-    .map(|()| 0)
+    let request = client.post(&format!("/v1/instances/{name}/skip"));
+    let Skipped { abandoned, .. } = client.ask(request.timeout(SKIP_MAX)).await?;
+    let resumes =
+        || format!("Weft will resume reading {name} within a few seconds, without the lost changes");
+    out::print(&Lines::of(abandoned.unwrap_or_else(resumes))).map(|()| 0)
 }
 
 async fn schema(args: &SchemaArgs) -> Result<u8, Failure> {

@@ -6,11 +6,13 @@ use serde_json::{Value, json};
 use weft::admin::CommandError;
 use weft::admin::conflicts::{Conflict, ConflictList, ConflictQuery, Conflicts};
 use weft::admin::copies::Copies;
+use weft::admin::globals::SyncedLog;
 use weft::admin::instances::{
     ColumnView, InstancePlace, Instances, SchemaQuery, SchemaView, StatementView, TableView,
 };
 use weft::admin::repairs::{Repairs, no_such_repair};
 use weft::admin::verify::{ChannelFindings, Dismissal, Run, RunState, Verifications, no_such_run};
+use weft::admin::waits::WaitError;
 use weft::config::Address;
 use weft::repair::report::{RepairOrder, RepairRun};
 use weft::watch::report::WatchedTable;
@@ -61,11 +63,21 @@ pub struct FakeDatabases;
 impl Instances for FakeDatabases {
     fn places(&self) -> Vec<InstancePlace> {
         let servers = vec!["db1:3306".to_owned()];
-        vec![InstancePlace { instance: "sh.main".to_owned(), site: "sh".to_owned(), servers }]
+        vec![InstancePlace {
+            instance: "sh.main".to_owned(),
+            site: "sh".to_owned(),
+            servers,
+            members: Vec::new(),
+        }]
     }
 
-    fn skip(&self, _: String) -> BoxFuture<'_, Result<(), CommandError>> {
-        Box::pin(async { Ok(()) })
+    fn skip(&self, _: String) -> BoxFuture<'_, Result<Option<String>, CommandError>> {
+        Box::pin(async { Ok(None) })
+    }
+
+    fn sync(&self, instance: String, _: std::time::Duration) -> BoxFuture<'_, Result<SyncedLog, WaitError>> {
+        let (file, gtid) = ("global.000001".to_owned(), "7700-7700-5".to_owned());
+        ready(Ok(SyncedLog { instance, file, position: 900, gtid })).boxed()
     }
 
     fn watched(&self) -> BoxFuture<'_, Result<Vec<WatchedTable>, CommandError>> {

@@ -2,9 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 use weft_core::common::stop::StopCode;
+use weft_core::outputs::global::status::MergerStatus;
 
 /// The binlog archive of one instance on one node.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ArchiveStatus {
     /// The instance's full name.
     pub instance: String,
@@ -30,6 +31,10 @@ pub struct ArchiveStatus {
     pub attached: u64,
     /// The 100 clients that are furthest behind.
     pub replicas: Vec<ReplicaStatus>,
+    /// The state of a global binlog, at the node that merges it. docs/reference/global-binlog.md describes its fields.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Object>)]
+    pub global: Option<MergerStatus>,
 }
 
 /// A client that is reading from the binlog server.

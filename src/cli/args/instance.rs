@@ -1,11 +1,14 @@
 //! Defines the subcommands and options of `weft instance`, which inspects database instances and switches
 //! their primaries.
 
+use std::time::Duration;
+
 use clap::Subcommand;
 use weft_core::common::moment::Moment;
 use weft_core::common::time::Utc;
 
 use super::{AdminArgs, ChangeArgs, CommonArgs};
+use crate::admin::waits::parse_timeout;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft instance show sh.main --admin http://127.0.0.1:7481")]
@@ -46,11 +49,26 @@ pub enum InstanceVerbArgs {
         after_help = "Example:\n  weft instance binlog sh.main binlog.000042 --until '2026-12-17 13:45:07' > recovery.000001"
     )]
     Binlog(BinlogArgs),
-    /// Resume reading an instance's binlog after changes were lost, if no channel reads that instance
+    /// Wait until a global binlog contains everything that its members have committed, and print its position
+    #[command(after_help = "Example:\n  weft instance sync sh.all --timeout 2m\n\n\
+                            Exit status: 0 if the log is complete, 1 if it is not. In that case, the reason is printed.")]
+    Sync(SyncInstanceArgs),
+    /// Resume reading an instance's binlog after changes were lost, or abandon what a global binlog waits for
     #[command(after_help = "Example:\n  weft instance skip sh.main\n\n\
                             If a channel reads the instance, resynchronize the channel with weft copy start \
                             instead.")]
     Skip(SkipInstanceArgs),
+}
+
+#[derive(Debug, Clone, clap::Args)]
+pub struct SyncInstanceArgs {
+    /// Full name of the global instance, such as sh.all
+    pub name: String,
+    /// Maximum time to wait, such as 500ms, 30s or 2m
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_timeout)]
+    pub timeout: Duration,
+    #[command(flatten)]
+    pub common: CommonArgs,
 }
 
 #[derive(Debug, Clone, clap::Args)]

@@ -7,6 +7,7 @@ mod table_view;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -30,9 +31,12 @@ use weft_core::common::tables::TableName;
 use weft_core::common::time::Micros;
 
 use crate::admin::CommandError;
+use crate::admin::globals::SyncedLog;
 use crate::admin::instances::{InstancePlace, Instances, SchemaQuery, SchemaView};
+use crate::admin::waits::WaitError;
 use crate::config::{Deployment, Instance, ServerAccess, edit};
 use crate::node::peers::forward::{self, InstanceRouter, not_open, other_release, refused};
+use crate::node::peers::global;
 use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
 use crate::watch::report::WatchedTable;
@@ -85,6 +89,7 @@ impl Instances for InstanceQueries {
             instance: instance.name.clone(),
             site: instance.site.clone(),
             servers: instance.places().collect(),
+            members: instance.global.iter().flat_map(|global| global.members.clone()).collect(),
         };
         self.0.current.get().neighbours.deployment.instances.values().map(place).collect()
     }
@@ -109,8 +114,15 @@ impl Instances for InstanceQueries {
         .boxed()
     }
 
-    fn skip(&self, instance: String) -> BoxFuture<'_, Result<(), CommandError>> {
-        self.0.ask(instance, InstanceQuery::Skip).map(|answer| answer.map(drop)).boxed()
+    fn skip(&self, instance: String) -> BoxFuture<'_, Result<Option<String>, CommandError>> {
+        if self.0.current.get().neighbours.deployment.global(&instance).is_some() {
+            return global::skip(&self.0, instance).map(|answer| answer.map(Some)).boxed();
+        }
+        self.0.ask(instance, InstanceQuery::Skip).map(|answer| answer.map(|_| None)).boxed()
+    }
+
+    fn sync(&self, instance: String, within: Duration) -> BoxFuture<'_, Result<SyncedLog, WaitError>> {
+        async move { global::sync(&self.0, &instance, within).await }.boxed()
     }
 
     fn watched(&self) -> BoxFuture<'_, Result<Vec<WatchedTable>, CommandError>> {
@@ -189,7 +201,8 @@ impl forward::InstanceRequest for InstanceQuery {
                 Ok(InstanceReply::Scn(scn_of(args.clone(), moment).await?.to_string()))
             }
             InstanceQuery::Look(table, time) => {
-                let endpoint = runtime.servers[instance].primary().endpoint;
+                let servers = runtime.servers.get(instance).ok_or_else(|| not_open(runtime, instance))?;
+                let endpoint = servers.primary().endpoint;
                 weft_mysql::table_snapshot::at(&endpoint, &table, time)
                     .await
                     .map(InstanceReply::Look)

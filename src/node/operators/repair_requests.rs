@@ -20,7 +20,7 @@ use weft_mysql::apply::table_session::restate::{KeyedRow, RepairRecord};
 use super::positions;
 use crate::admin::CommandError;
 use crate::barrier::request::{BarrierReply, SeenCommits};
-use crate::node::peers::forward::{InstanceRequest, capture_is_behind, refused};
+use crate::node::peers::forward::{InstanceRequest, capture_is_behind, not_open, refused};
 use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
 use crate::repair::sites::{RepairReply, RepairRequest};
@@ -37,6 +37,9 @@ impl InstanceRequest for RepairRequest {
     }
 
     async fn answer(self, runtime: &Runtime, instance: &str) -> Result<RepairReply, CommandError> {
+        if !runtime.servers.contains_key(instance) {
+            return Err(not_open(runtime, instance));
+        }
         let worker =
             runtime.workers.iter().find(|worker| worker.instance == instance).expect("it is served here");
         match tokio::time::timeout(SILENCE_MAX, Box::pin(carry_out(self, runtime, worker))).await {

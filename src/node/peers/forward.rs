@@ -125,6 +125,11 @@ pub fn unserved(instance: &str) -> String {
 
 /// The runtime has no connection settings for the instance.
 pub fn not_open(runtime: &Runtime, instance: &str) -> CommandError {
+    if runtime.neighbours.deployment.global(instance).is_some() {
+        return refused(format!(
+            "{instance} is a global instance, and has no database server. Use its members instead"
+        ));
+    }
     let node = &runtime.neighbours.own;
     refused(format!("node {node} has no connection to {instance}. Check the node in weft status"))
 }
