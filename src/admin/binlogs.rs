@@ -1,5 +1,5 @@
 //! The HTTP handlers for an instance's binlog archive. They list its connected replicas and its files, and
-//! download a file.
+//! download a file or the dump of a global instance.
 
 use actix_web::http::StatusCode;
 use actix_web::http::header::CACHE_CONTROL;
@@ -31,6 +31,11 @@ pub trait Binlogs: Send + Sync {
     /// # Errors
     /// The node has no such archive or file.
     fn read(&self, instance: &str, file: &str, until: Option<Micros>) -> Result<BinlogBytes, CommandError>;
+    /// Returns the tables of a global instance as SQL. The last line says whether the dump is complete.
+    ///
+    /// # Errors
+    /// The node's site has no such global instance.
+    fn dump(&self, instance: &str) -> Result<BinlogBytes, CommandError>;
 }
 
 /// A file in a node's binlog archive.
@@ -88,14 +93,25 @@ pub(super) async fn read(
     let until = until
         .map_err(|error| Refusal::bad(format!("the query parameter \"until\" is not valid: {error}")))?;
     let (instance, file) = path.into_inner();
-    let mut bytes = state.binlogs().read(&instance, &file, until.map(|Utc(time)| time))?;
+    let bytes = state.binlogs().read(&instance, &file, until.map(|Utc(time)| time))?;
     tracing::info!(instance, file, who = caller.who(), "a binlog file is being downloaded");
+    Ok(download(bytes, "application/octet-stream"))
+}
+
+pub(super) async fn dump(
+    caller: Caller,
+    instance: web::Path<String>,
+    state: web::Data<dyn AdminState>,
+) -> Result<HttpResponse, Refusal> {
+    let bytes = state.binlogs().dump(&instance)?;
+    tracing::info!(instance = instance.as_str(), who = caller.who(), "a dump is being downloaded");
+    Ok(download(bytes, "application/sql"))
+}
+
+fn download(mut bytes: BinlogBytes, content_type: &'static str) -> HttpResponse {
     // An error aborts the response, so that the client does not take it for complete.
     let body = stream::poll_fn(move |context| {
         bytes.poll_recv(context).map_err(actix_web::error::ErrorInternalServerError)
     });
-    Ok(HttpResponse::Ok()
-        .content_type("application/octet-stream")
-        .insert_header((CACHE_CONTROL, "no-store"))
-        .streaming(body))
+    HttpResponse::Ok().content_type(content_type).insert_header((CACHE_CONTROL, "no-store")).streaming(body)
 }

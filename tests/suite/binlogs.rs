@@ -34,6 +34,10 @@ impl Binlogs for FakeBinlogs {
         }
         Ok(taken)
     }
+
+    fn dump(&self, instance: &str) -> Result<BinlogBytes, CommandError> {
+        self.read(instance, "dump", None)
+    }
 }
 
 fn deployment(folder: &Path, lines: &str) -> Result<Deployment, String> {
