@@ -18,10 +18,12 @@
 //! | `instance`, [`database`], [`row`] | Model an instance, and a server's rows, locks and binlog. |
 //! | `schema` | Chooses the foreign keys of a run. |
 //! | `net`, `time`, `randomness` | Model the network, the clocks and all randomness. |
+//! | [`global`] | Simulates a global binlog, apart from the scenes. |
 //! | [`seeds`] | Runs many seeds, each in its own process. |
 
 pub mod coverage;
 pub mod database;
+pub mod global;
 mod instance;
 pub mod mutation;
 mod net;

@@ -7,18 +7,20 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use weft_actors::global::ports::LogStore;
 use weft_actors::ports::StoreError;
 use weft_actors::ports::archive::{Archive, ArchivedBytes, ListingWatch, WritableArchive};
 use weft_actors::shared_cell::SharedCell;
 use weft_core::outputs::archive::file::{ArchiveFile, ArchivePosition};
 use weft_core::outputs::archive::listing::{ListedFile, Listing};
 use weft_core::outputs::archive::scan::FileScanner;
+use weft_core::outputs::global::release::MergerTerm;
 
 use crate::sim::coverage::{Situation, saw_if};
 
-/// The files of one archive by number. Clones have the same content.
+/// The files of one archive by number, and the term that the node has promised. Clones have the same content.
 #[derive(Clone, Default)]
-pub struct ArchiveDisk(SharedCell<BTreeMap<u32, StoredFile>>);
+pub struct ArchiveDisk(SharedCell<BTreeMap<u32, StoredFile>>, SharedCell<MergerTerm>);
 
 #[derive(Clone)]
 struct StoredFile {
@@ -31,7 +33,7 @@ struct StoredFile {
 impl ArchiveDisk {
     /// An independent disk with the same files.
     pub fn snapshot(&self) -> ArchiveDisk {
-        ArchiveDisk(SharedCell::new(self.0.get()))
+        ArchiveDisk(SharedCell::new(self.0.get()), SharedCell::new(self.1.get()))
     }
 
     /// The newest file is cut anywhere after what was synced.
@@ -144,8 +146,13 @@ impl WritableArchive for ModelArchive {
     fn begin(&self, about: ArchiveFile, head: &[u8]) -> Result<(), StoreError> {
         let mut newest = self.newest();
         if let Some((old, scanner)) = &*newest {
-            // The model's servers write no rotate events, so a file ends with its last transaction.
-            let length = scanner.whole().position as usize;
+            // A file ends with its last transaction, or with the rotate event that the next one follows.
+            let follows =
+                about.follows.filter(|ends| ends.number == old.number && ends.position <= scanner.fed());
+            let length = follows.map_or(0, |ends| ends.position).max(scanner.whole().position) as usize;
+            self.change_listing(|listing| {
+                listing.files.last_mut().into_iter().for_each(|last| last.length = length as u64)
+            });
             self.disk.change(old.number, |file| {
                 file.bytes.truncate(length);
                 file.synced = length;
@@ -183,6 +190,32 @@ impl WritableArchive for ModelArchive {
     /// The model neither compresses nor deletes files.
     fn tidy(&self, _: u64) -> Result<(u64, bool), StoreError> {
         Ok((self.listing().files.iter().map(|listed| listed.length).sum(), false))
+    }
+}
+
+impl LogStore for ModelArchive {
+    fn promised(&self) -> Result<MergerTerm, StoreError> {
+        Ok(self.disk.1.get())
+    }
+
+    fn promise(&self, term: MergerTerm) -> Result<(), StoreError> {
+        self.disk.1.set(term);
+        Ok(())
+    }
+
+    fn sync(&self) -> Result<(), StoreError> {
+        let number = self.written().map_or(0, |(file, _)| file.number);
+        self.disk.change(number, |file| file.synced = file.bytes.len());
+        Ok(())
+    }
+
+    fn cut(&self, bytes: u64) -> Result<(), StoreError> {
+        let number = self.written().map_or(0, |(file, _)| file.number);
+        self.disk.change(number, |file| {
+            file.bytes.truncate(bytes as usize);
+            file.synced = file.synced.min(file.bytes.len());
+        });
+        self.load()
     }
 }
 
