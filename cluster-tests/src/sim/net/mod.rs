@@ -3,6 +3,7 @@
 //!
 //! As with TCP, a cut link holds back what is sent, and delivers it once the link is restored.
 
+mod broker;
 mod stream;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -44,6 +45,7 @@ struct State {
     /// What hosts told of others, by when it arrives, and in the order in which it was sent.
     gossip: BTreeMap<(u64, u64), (String, String, Vec<NodeObservation>)>,
     heard: BTreeMap<String, Vec<NodeObservation>>,
+    queues: broker::ModelQueues,
     sent: u64,
     /// From and to, by name of the host.
     cuts: BTreeSet<(String, String)>,
@@ -124,6 +126,7 @@ impl Net {
             next_line: 0,
             gossip: BTreeMap::new(),
             heard: BTreeMap::new(),
+            queues: broker::ModelQueues::default(),
             sent: 0,
             cuts: BTreeSet::new(),
             dark: BTreeSet::new(),
@@ -167,7 +170,7 @@ impl Net {
         let ends = |line: &&mut ModelPipe| {
             (line.from == host || line.to == host) && site_of(&line.from) != site_of(&line.to)
         };
-        let mut has_any = false;
+        let mut has_any = self.state().queues.purge(host);
         for line in self.state().lines.values_mut().filter(ends) {
             line.reset();
             has_any = true;
@@ -221,6 +224,7 @@ impl Net {
                     state.heard.entry(to).or_default().extend(known);
                 }
             }
+            awake.extend(state.deliver_messages());
             let (cuts, dark) = (&state.cuts, &state.dark);
             let is_open = |line: &ModelPipe| {
                 let dark = dark.contains(&line.from) || dark.contains(&line.to);
