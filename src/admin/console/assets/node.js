@@ -3,7 +3,7 @@
 import { ask, may } from "./api.js";
 import { confirm, refusal } from "./dialogs.js";
 import { h } from "./dom.js";
-import { nodeState, roleOf } from "./health.js";
+import { lostBrokers, nodeState, roleOf } from "./health.js";
 import { live, lookNow } from "./live.js";
 import * as machine from "./machine.js";
 import { empty, figure, heading, notice, tag, takes } from "./parts.js";
@@ -44,12 +44,14 @@ export function view({ name }) {
       { class: "card", "aria-label": name },
       h("header", null, h("h2", null, "State"), tag(shape, word)),
       node.reason && notice({ weight: "bad", text: "This node is not working", more: node.reason }),
+      lostBrokers(node).map((one) => notice({ weight: "bad", text: `This node cannot use the message broker ${one.name}`, more: one.reason })),
       h(
         "dl",
         { class: "figures is-wide" },
         figure("role", roleOf(node)),
         figure("reads", list(report.sources.filter((one) => one.node === name && one.role === "master").map((one) => one.instance))),
         figure("applies changes to", list(report.channels.filter((one) => one.node === name).map((one) => one.to))),
+        (node.brokers ?? []).map((one) => figure(`broker ${one.name}`, one.state)),
       ),
       may("operator") && node.alive && !node.drained && !canDrain && h("p", { class: "quiet" }, `This node cannot be drained, because no other node of site ${node.site} could take over its work.`),
       h(
