@@ -14,6 +14,7 @@ use weft_mysql::source::ServerSource;
 
 use super::prepared::{BinlogPosition, Prepared};
 use super::{CATCH_UP_MAX, CatchUp};
+use crate::brokers::give_aws_keys;
 use crate::network::NetworkHost;
 use crate::nodes::{Deployment, PATIENCE, tail};
 use crate::process::MemoryWatch;
@@ -219,6 +220,15 @@ impl Sites {
         let (source, target) = prepared.start(durable).await;
         let channel = ways.channel(prepared, shards) + more;
         let deployment = Deployment::new(&SITES, &[&source, &target], "", &channel);
+        Sites::pausing(prepared, source, target, deployment).await
+    }
+
+    /// The same one way, with `broker`, which is the section of a message broker or empty.
+    pub async fn paused_behind(prepared: &Prepared, broker: &str) -> Sites {
+        let (source, target) = prepared.start(false).await;
+        let channel = BenchChannel::One.channel(prepared, SHARDS) + broker;
+        let mut deployment = Deployment::new(&SITES, &[&source, &target], "", &channel);
+        give_aws_keys(&mut deployment);
         Sites::pausing(prepared, source, target, deployment).await
     }
 

@@ -63,6 +63,11 @@ impl NetworkHost {
         ));
     }
 
+    /// Gives the host another address, which no other host can reach.
+    pub fn add_address(&self, address: Ipv4Addr) {
+        self.run(&format!("ip addr add {address}/32 dev lo"));
+    }
+
     /// Runs shell commands in this host.
     ///
     /// # Panics

@@ -87,6 +87,14 @@ impl Network {
         host
     }
 
+    /// Removes the routes between two sites. Both still reach the test's own addresses.
+    pub fn separate(&self, site: u8, other: u8) {
+        for (from, to) in [(site, other), (other, site)] {
+            let rule = format!("ip rule add priority 1 iif site{from} to {}/24 unreachable", address(to, 0));
+            run(&mut shell(&rule)).unwrap_or_else(|error| panic!("{error}"));
+        }
+    }
+
     /// Drops all packets from `from` to `to`. Their connections stay open but silent.
     pub fn cut(&self, from: &[&NetworkHost], to: &[&NetworkHost]) {
         for host in to {
