@@ -99,7 +99,10 @@ fn add_served(status: &mut FeedStatus, runtime: &Runtime, feed: &Feed, registry:
         };
         (status.state, status.code, status.reason) = (ChannelState::Stopped, Some(why.code), Some(text));
     } else if status.reason.is_none() {
-        status.reason = runtime.unlogged[&feed.from].get().remove(&format!("feed {}", feed.name));
+        status.reason = runtime
+            .unlogged
+            .get(&feed.from)
+            .and_then(|unlogged| unlogged.get().remove(&format!("feed {}", feed.name)));
     }
 }
 
