@@ -216,7 +216,9 @@ pub(super) fn of_request(request: &HttpRequest, needs: Role) -> Result<Caller, D
     let header = |name: HeaderName| {
         request.headers().get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
     };
-    let (authorization, origin, host) = (header(AUTHORIZATION), header(ORIGIN), header(HOST));
+    let (authorization, origin) = (header(AUTHORIZATION), header(ORIGIN));
+    // In HTTP/2, the host is part of the URI.
+    let host = header(HOST).or_else(|| request.uri().authority().map(ToString::to_string));
     let certificate = request.conn_data::<CertificateNames>();
     let asked = RequestIdentity {
         authorization: authorization.as_deref(),
