@@ -13,6 +13,7 @@ use weft_core::common::scn::Scn;
 use weft_core::common::stop::{Reason, StopCode};
 use weft_core::transport::channel::recovery::{ScheduleStart, StoredWatermark, start_after};
 use weft_core::transport::channel::watermark::Watermark;
+use weft_core::transport::link::broker::CONNECT_ROUND_TRIPS;
 
 use super::args::{CheckStart, PullFrom, StartObstacle, StartPull};
 use crate::binlog::ledger::SharedLedger;
@@ -196,7 +197,8 @@ pub async fn take_over(
 async fn ask_start(pulls: &StartPull) -> Result<Scn, RecoveryError> {
     const PATIENCE: Duration = Duration::from_secs(10);
     let mut pull = pulls(PullFrom::default());
-    let answer = tokio::time::timeout(PATIENCE, async {
+    let patience = PATIENCE + CONNECT_ROUND_TRIPS * pull.delay_max;
+    let answer = tokio::time::timeout(patience, async {
         let mut trouble =
             StopCode::NodeNotReady.because("the source's node has not reported where the channel starts");
         while let Some(pulled) = pull.pulled.recv().await {

@@ -115,6 +115,8 @@ impl PullControl {
 pub struct PullHandle {
     pub pulled: mpsc::Receiver<Pulled>,
     pub control: PullControl,
+    /// What a deadline must add for each round trip to the source's site. It is zero on a direct link.
+    pub delay_max: Duration,
     task: JoinHandle<()>,
 }
 
@@ -129,7 +131,7 @@ impl PullHandle {
             }
             std::future::pending().await
         });
-        PullHandle { pulled, control: PullControl::default(), task }
+        PullHandle { pulled, control: PullControl::default(), delay_max: Duration::ZERO, task }
     }
 }
 
@@ -143,6 +145,7 @@ impl Drop for PullHandle {
 pub fn spawn(peers: Arc<dyn Peers>, config: PullerConfig) -> PullHandle {
     let (output, pulled) = mpsc::channel(PULLED_MAX);
     let control = PullControl::default();
+    let delay_max = config.addresses.best().map(|best| peers.delay_max(&best)).unwrap_or_default();
     let puller = Puller {
         peers,
         incoming: IncomingPull::new(config.after),
@@ -153,7 +156,7 @@ pub fn spawn(peers: Arc<dyn Peers>, config: PullerConfig) -> PullHandle {
         control: control.clone(),
         trouble: None,
     };
-    PullHandle { pulled, control, task: task::spawn(puller.run()) }
+    PullHandle { pulled, control, delay_max, task: task::spawn(puller.run()) }
 }
 
 /// The consumer is gone: the pull is over.
