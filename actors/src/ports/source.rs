@@ -58,6 +58,10 @@ pub trait SourceReader: Send + Sync {
     fn archived(&self, _from: &StreamFrom, _server_id: u32) -> Option<ArchivedChangeRange> {
         None
     }
+    /// Whether the binlog is a global one.
+    fn is_global(&self) -> bool {
+        false
+    }
     /// Lists the binlog files.
     fn files(&self) -> BoxFuture<'_, Result<ServerFiles, SourceError>>;
     /// Finds the binlog position at which a channel is configured to start.
