@@ -6,11 +6,12 @@
 use std::io;
 use std::time::Duration;
 
-use actix_web::body::{BodyStream, BoxBody};
+use actix_web::body::{BodyStream, BoxBody, SizedStream};
 use bytes::Bytes;
 use metrics::Counter;
-use tokio::sync::mpsc::{self, Sender};
+use tokio::sync::mpsc::{self, Receiver, Sender};
 use tokio::time::{Instant, timeout};
+use weft_actors::task::spawn;
 
 use crate::gateway::tree_usage::{ByteShare, TreeUsage};
 
@@ -35,13 +36,37 @@ pub(super) struct Outlet {
 
 impl Outlet {
     pub fn new(usage: &TreeUsage) -> (Outlet, BoxBody) {
-        let (pieces, mut receiver) = mpsc::channel::<Bytes>(1);
+        let (outlet, mut receiver) = Outlet::with_receiver(usage);
         let body = futures::stream::poll_fn(move |context| {
             receiver.poll_recv(context).map(|piece| piece.map(io::Result::Ok))
         });
-        let unsent = ByteShare::new(&usage.unsent);
-        let outlet = Outlet { pieces, unsent, slow_clients_closed: usage.slow_clients_closed.clone() };
         (outlet, BoxBody::new(BodyStream::new(body)))
+    }
+
+    fn with_receiver(usage: &TreeUsage) -> (Outlet, Receiver<Bytes>) {
+        let ((pieces, receiver), unsent) = (mpsc::channel(1), ByteShare::new(&usage.unsent));
+        (Outlet { pieces, unsent, slow_clients_closed: usage.slow_clients_closed.clone() }, receiver)
+    }
+
+    /// The body of a response that is already complete. If its client is too slow, the connection fails, so that the
+    /// client cannot take a part for the whole.
+    pub fn whole_body(usage: &TreeUsage, bytes: Vec<u8>) -> BoxBody {
+        if bytes.len() <= PIECE_BYTES {
+            return BoxBody::new(bytes);
+        }
+        let ((mut outlet, mut receiver), mut left) = (Outlet::with_receiver(usage), bytes.len());
+        spawn(async move { outlet.send(bytes.into()).await.is_ok() });
+        let length = left as u64;
+        let body = futures::stream::poll_fn(move |context| {
+            receiver.poll_recv(context).map(|piece| match piece {
+                Some(piece) => {
+                    left -= piece.len();
+                    Some(Ok(piece))
+                }
+                None => (left > 0).then(|| Err(io::Error::from(io::ErrorKind::TimedOut))),
+            })
+        });
+        BoxBody::new(SizedStream::new(length, body))
     }
 
     /// Returns when the server has taken all but the last piece.
