@@ -24,7 +24,7 @@ fn keys_in(entry: &CatalogEntry) -> Option<Vec<CascadeKey>> {
 
 /// The cascading keys that are in effect at a reader's position.
 #[derive(Debug, Default)]
-pub(super) struct NotedCascades {
+pub(crate) struct NotedCascades {
     /// Index of the first catalog entry that was not looked at yet.
     next: usize,
     graph: CascadeGraph,
@@ -33,18 +33,27 @@ pub(super) struct NotedCascades {
 }
 
 impl NotedCascades {
-    /// Returns the numbers of the rows that may have caused unlogged cascades, in ascending order. Frames
-    /// must be passed in order.
-    pub fn removals(&mut self, frame: &Delivery, catalog: &[impl Borrow<CatalogEntry>]) -> Vec<u32> {
-        let scn = frame.transaction.header.scn.transaction();
+    /// Moves to the transaction with this SCN. Returns the keys if they have changed since the last call.
+    pub fn advance(&mut self, scn: Scn, catalog: &[impl Borrow<CatalogEntry>]) -> Option<Vec<CascadeKey>> {
+        let mut changed = None;
         loop {
             if let Some((_, keys)) = self.coming.take_if(|(after, _)| *after < scn) {
-                self.graph = CascadeGraph::new(keys, NameCase::Matters);
+                changed = Some(keys);
             }
-            let Some(entry) = catalog.get(self.next).filter(|_| self.coming.is_none()) else { break };
+            let Some(entry) = catalog.get(self.next).filter(|_| self.coming.is_none()) else {
+                return changed;
+            };
             let entry: &CatalogEntry = entry.borrow();
             self.coming = keys_in(entry).map(|keys| (entry.began, keys));
             self.next += 1;
+        }
+    }
+
+    /// Returns the numbers of the rows that may have caused unlogged cascades, in ascending order. Frames
+    /// must be passed in order.
+    pub fn removals(&mut self, frame: &Delivery, catalog: &[impl Borrow<CatalogEntry>]) -> Vec<u32> {
+        if let Some(keys) = self.advance(frame.transaction.header.scn.transaction(), catalog) {
+            self.graph = CascadeGraph::new(keys, NameCase::Matters);
         }
         if self.graph.is_empty() { Vec::new() } else { self.graph.removals(frame) }
     }
