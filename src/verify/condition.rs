@@ -27,7 +27,7 @@ pub fn sql(expr: &Expr) -> String {
 fn literal(literal: &Literal) -> String {
     match literal {
         Literal::Number(number) => number.clone(),
-        Literal::Text(text) => format!("'{}'", text.replace('\'', "''")),
+        Literal::Text(text) | Literal::Exact(text) => format!("'{}'", text.replace('\'', "''")),
         Literal::Null => "NULL".to_owned(),
     }
 }
