@@ -132,7 +132,8 @@ async fn open(endpoint: &Endpoint, role: SessionRole) -> Result<(Conn, Option<Ga
 /// Gives the session the settings of this role.
 pub(super) async fn set_up(conn: &mut Conn, role: SessionRole) -> Result<(), Error> {
     let settings = settings(conn.dialect(), role);
-    conn.query_drop(settings.join("; ")).await
+    // Weft's own binlog server refuses this among other statements, so it is never taken for a database.
+    conn.query_drop(settings.join("; ") + "; SELECT CONNECTION_ID()").await
 }
 
 async fn open_dump(endpoint: &Endpoint) -> Result<WireSession, Error> {
