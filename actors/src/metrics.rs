@@ -163,18 +163,6 @@ declare! {
         "Peer connections that were rejected during the handshake, by reason: token, tls, silent.";
     LINK_PEERS = Gauge "weft_link_peers" []
         "Open connections from other nodes.";
-    BROKER_UP = Gauge "weft_broker_up" ["broker"]
-        "1 while this node is connected to the message broker through which it reaches other sites, otherwise 0.";
-    BROKER_SENT = Counter "weft_broker_sent_messages_total" ["broker"]
-        "Messages that this node sent to other nodes through the broker.";
-    BROKER_INVALID = Counter "weft_broker_invalid_messages_total" ["broker", "reason"]
-        "Messages from the broker that were discarded, by reason: corrupt, foreign (of another cluster or an \
-         unknown node), repeated.";
-    BROKER_LOST = Counter "weft_broker_lost_packets_total" ["broker"]
-        "Packets that the broker lost or delivered late, so that this node sent their contents again.";
-    BROKER_ROUND_TRIP = Gauge "weft_broker_round_trip_seconds" ["broker", "peer"]
-        "Smoothed time for a message through the broker to another node and back. NaN while there is no \
-         connection to that node.";
     GOSSIP_MEMBERS = Gauge "weft_gossip_members" ["state"]
         "Nodes of all sites that this node knows, including itself, by state: alive, dead.";
     GOSSIP_REFUSED = Counter "weft_gossip_refused_packets_total" ["reason"]
@@ -215,31 +203,6 @@ declare! {
         "Bytes of binlog events sent to clients of this node's archive.";
     ARCHIVE_REFUSALS = Counter "weft_archive_refused_dumps_total" ["database"]
         "Binlog dumps that ended with error 1236, which stops a replica until an operator intervenes.";
-    GLOBAL_MERGING = Gauge "weft_global_merging" ["database"]
-        "1 on the node that merges the global binlog, otherwise 0.";
-    GLOBAL_STALLED = Gauge "weft_global_stalled" ["database"]
-        "1 if the global binlog has been waiting for a member, an XA transaction or a schema change for 10 seconds, \
-         otherwise 0.";
-    GLOBAL_MEMBER_LAG = Gauge "weft_global_member_lag_seconds" ["database", "member"]
-        "How far the global binlog is behind a member.";
-    GLOBAL_UNFINISHED = Gauge "weft_global_unfinished_schema_changes" ["database"]
-        "Merged tables with a schema change that has not reached all of their shards.";
-    GLOBAL_OMITTED_TABLES = Gauge "weft_global_omitted_tables" ["database"]
-        "Merged tables whose rows are left out of the global binlog after a skip.";
-    GLOBAL_TRANSACTIONS = Counter "weft_global_transactions_total" ["database"]
-        "Transactions with rows that were written to the global binlog, including XA transactions.";
-    GLOBAL_XA_TRANSACTIONS = Counter "weft_global_xa_transactions_total" ["database"]
-        "XA transactions that were written to the global binlog.";
-    GLOBAL_ROWS = Counter "weft_global_rows_total" ["database"]
-        "Row changes that were written to the global binlog.";
-    GLOBAL_STATEMENTS = Counter "weft_global_statements_total" ["database"]
-        "DDL statements that were written to the global binlog.";
-    GLOBAL_OMITTED = Counter "weft_global_omitted_transactions_total" ["database"]
-        "Transactions that were left out of the global binlog, because they wrote to weft.omit.";
-    GLOBAL_PARTIAL_XA = Counter "weft_global_partial_xa_transactions_total" ["database"]
-        "XA transactions of which one branch was committed and another was rolled back.";
-    GLOBAL_INEXACT = Counter "weft_global_inexact_transactions_total" ["database"]
-        "Merged transactions for which a member's binlog may not show everything that they wrote.";
     ADMIN_DENIED = Counter "weft_admin_denied_requests_total" ["reason"]
         "Requests to the admin address that were denied, by reason: credentials, page (sent by a page of \
          another web site), role.";
@@ -355,30 +318,6 @@ declare! {
         "Configured time within which a round of continuous verification should finish.";
     VERIFY_LOAD_NEEDED = Gauge "weft_verify_load_needed_ratio" ["channel"]
         "Load at which a round of continuous verification would finish in time. NaN if it already does.";
-    GATEWAY_READY = Gauge "weft_gateway_ready" ["app"]
-        "1 if this node's gateway receives the application's changes and can serve its clients, otherwise 0.";
-    GATEWAY_SUBSCRIPTIONS = Gauge "weft_gateway_subscriptions" ["app"]
-        "Shape requests and listeners of the tree that are open at this node.";
-    GATEWAY_LAG = Gauge "weft_gateway_lag_seconds" ["app"]
-        "How long after their commit changes reach the application's window, beyond the first second.";
-    GATEWAY_WINDOW = Gauge "weft_gateway_window_bytes" ["app"]
-        "Estimated memory of the recent changes that this node keeps for the application.";
-    GATEWAY_BROKEN_TABLES = Gauge "weft_gateway_broken_tables" ["app"]
-        "Tables that are not served, because they are missing or do not match the configured columns and rules.";
-    GATEWAY_SNAPSHOTS = Counter "weft_gateway_snapshots_total" ["app"]
-        "Snapshots that were started for clients and for membership subqueries.";
-    GATEWAY_RESETS = Counter "weft_gateway_resets_total" ["app", "reason"]
-        "Times that a client needed a new snapshot, by reason: offset, rules, schema, evicted, backlog, history.";
-    GATEWAY_DELIVERED = Counter "weft_gateway_changes_delivered_total" ["app"]
-        "Row changes that were sent to clients, without the rows of snapshots.";
-    GATEWAY_WRITES = Counter "weft_gateway_writes_total" ["app", "outcome"]
-        "Writes of clients, by outcome: ok, rejected, limited, failed. A failed write could not reach the database.";
-    GATEWAY_REFUSALS = Counter "weft_gateway_refusals_total" ["app", "reason"]
-        "HTTP requests that were refused, by reason: connections, origin, unauthorized, forbidden, too_large, limited.";
-    GATEWAY_CONNECTIONS = Gauge "weft_gateway_connections" ["app", "kind"]
-        "Open connections of the tree, by kind: websocket, event_stream.";
-    GATEWAY_SLOW_CLIENTS = Counter "weft_gateway_slow_clients_closed_total" ["app"]
-        "Connections that were closed because their clients did not read their messages.";
     VERIFY_END = Gauge "weft_verify_end_timestamp_seconds" ["channel", "source", "target"]
         "Time at which `weft verify --admin` last reported its result to this node, in seconds since the \
          Unix epoch.";
@@ -393,9 +332,8 @@ mod tests {
     #[test]
     fn names_follow_the_convention_and_are_unique() {
         let stages = [
-            "node", "binlog", "stamp", "ledger", "buffer", "link", "broker", "gossip", "site", "channel",
-            "shard", "referee", "trace", "verify", "repair", "copy", "feed", "archive", "admin", "home",
-            "orphans", "gateway", "global",
+            "node", "binlog", "stamp", "ledger", "buffer", "link", "gossip", "site", "channel", "shard",
+            "referee", "trace", "verify", "repair", "copy", "feed", "archive", "admin", "home", "orphans",
         ];
         let mut seen = HashSet::new();
         for metric in ALL {
