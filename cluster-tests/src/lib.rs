@@ -5,8 +5,6 @@
 #[cfg(feature = "servers")]
 pub mod bench;
 #[cfg(feature = "servers")]
-pub mod brokers;
-#[cfg(feature = "servers")]
 pub mod browser;
 #[cfg(feature = "servers")]
 pub mod collector;
@@ -37,8 +35,6 @@ pub mod profile;
 pub mod proxy;
 #[cfg(feature = "servers")]
 pub mod servers;
-#[cfg(feature = "servers")]
-pub mod shards;
 pub mod sim;
 #[cfg(feature = "servers")]
 pub mod types;

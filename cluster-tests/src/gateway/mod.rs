@@ -1,9 +1,7 @@
 //! Starts sites whose nodes run the sync gateway, for tests and benchmarks. Every gateway listens on 127.0.0.1.
 
-mod deliveries;
 mod round_robin;
 mod scripts;
-mod socket;
 mod tokens;
 
 use std::fs::{self, Permissions};
@@ -16,9 +14,7 @@ use crate::ports::Port;
 use crate::servers::{Flavour, Server, ServerOptions};
 use crate::wait::wait_until;
 
-pub use deliveries::{Audience, ITEM_RULES, ITEM_TABLE};
 pub use round_robin::RoundRobin;
-pub use socket::TreeSocket;
 pub use tokens::{token, unix_seconds};
 
 const SITES: [&str; 2] = ["sh", "bj"];
@@ -126,7 +122,7 @@ pub async fn create_account(server: &Server) {
     let sql = format!(
         "SET sql_log_bin = 0; CREATE USER shop_app@'%' IDENTIFIED BY '{PASSWORD}'; \
          GRANT SELECT, INSERT, UPDATE, DELETE ON shop.* TO shop_app@'%'; \
-         GRANT CREATE, SELECT, INSERT, UPDATE, DELETE ON weft.client TO shop_app@'%'"
+         GRANT SELECT, INSERT, UPDATE, DELETE ON weft.* TO shop_app@'%'"
     );
     server.execute(&sql).await;
 }
