@@ -5,19 +5,15 @@
 //! can be tested without a server.
 
 pub mod acceptance;
-mod apps;
 mod archives;
-mod brokers;
 mod copies;
 pub mod facts;
 mod finding;
 mod gather;
-mod globals;
 mod homes;
 pub mod hosting;
 mod name_index;
 pub mod probes;
-mod sinks;
 mod sites;
 mod starts;
 mod switchover;
@@ -35,10 +31,9 @@ use weft_core::common::tables::TableFilter;
 
 pub use copies::{CheckedSites, DirectSites, PlanRequest};
 pub use finding::{Finding, Level};
-pub use globals::rerouted;
 pub use starts::{refuse_captured_start, refuse_ran_before, started_channels};
 
-use crate::config::{Channel, ConfigError, Deployment, Direction, GlobalOptions, Instance, ServerAccess};
+use crate::config::{Channel, ConfigError, Deployment, Direction, Instance, ServerAccess};
 use facts::InstanceFacts;
 use probes::{CheckedDirection, CheckedInstance};
 
@@ -78,7 +73,7 @@ pub async fn run(deployment: &Deployment, site: Option<&str>) -> Result<Vec<Find
     Ok(examine(deployment, site).await?.0)
 }
 
-/// The same, and also tries the sinks and reports what `weft switchover` would need.
+/// The same, and also what `weft switchover` would need.
 ///
 /// # Errors
 /// As for [`run`].
@@ -88,7 +83,6 @@ pub async fn run_with_advice(
 ) -> Result<Vec<Finding>, ConfigError> {
     let (mut findings, facts) = examine(deployment, site).await?;
     findings.extend(facts.values().filter_map(|read| switchover::privileges(deployment, read)));
-    findings.extend(sinks::look(deployment, site, &facts).await);
     Ok(findings)
 }
 
@@ -104,7 +98,6 @@ async fn examine(
         facts.extend(surveyed.facts.map(|read| (read.instance.clone(), read)));
     }
     findings.extend(judge(deployment, site, &facts, &DirectSites(deployment)).await);
-    findings.extend(brokers::look(deployment, site).await?);
     acceptance::downgrade_accepted(deployment, &mut findings);
     Ok((findings, facts))
 }
@@ -143,7 +136,6 @@ pub async fn survey(deployment: &Deployment, instance: &Instance) -> Result<Inst
     facts.hosting.peer_variables = peers.into_iter().map(|peer| peer.variables).collect();
     if let Some(primary) = servers.iter().find(|one| one.host == facts.host && one.port == facts.port) {
         gather::look_for_rows(primary, &mut facts).await;
-        findings.extend(apps::look_at_server(deployment, primary, &facts).await?);
     }
     for (channel, _) in deployment.directions().filter(|(_, direction)| direction.from == instance.name) {
         findings.extend(starts::look(channel, instance, &facts).await?);
@@ -182,8 +174,6 @@ fn probe(deployment: &Deployment, facts: &BTreeMap<String, InstanceFacts>) -> Ve
     findings.extend(probes::auto_increment(deployment, facts));
     findings.extend(uncompared::look(deployment, facts));
     findings.extend(homes::look(deployment, facts));
-    findings.extend(apps::look(deployment, facts));
-    findings.extend(globals::look(deployment, facts));
     let ways = BTreeSet::from_iter(deployment.directions().map(|(_, way)| (&way.from, &way.to)));
     for (channel, direction) in deployment.directions() {
         findings.extend(link(&ways, channel, direction, facts).iter().flat_map(probes::link));
@@ -205,8 +195,8 @@ fn probe(deployment: &Deployment, facts: &BTreeMap<String, InstanceFacts>) -> Ve
 /// The deployment has no such instance.
 pub async fn fatal(deployment: &Deployment, instance: &str) -> Result<Vec<Finding>, ConfigError> {
     let instance = &deployment.instances[instance];
-    if let Some(global) = &instance.global {
-        return fatal_of_global(deployment, global).await;
+    if instance.global.is_some() {
+        return Ok(Vec::new());
     }
     let gathered = gather_all(deployment, instance, &instance.servers()?).await?;
     // If the primary was made read-only, the node must still deliver the rest of its binlog.
@@ -218,23 +208,6 @@ pub async fn fatal(deployment: &Deployment, instance: &str) -> Result<Vec<Findin
         let stays = finding.level == Level::Error && finding.code != "unreachable";
         stays && !(was_primary && finding.code == "read-only") && !TOLERABLE.contains(&finding.code)
     });
-    Ok(findings)
-}
-
-async fn fatal_of_global(
-    deployment: &Deployment,
-    global: &GlobalOptions,
-) -> Result<Vec<Finding>, ConfigError> {
-    let members = Vec::from_iter(global.members.iter().map(|member| &deployment.instances[member]));
-    let servers = members.iter().map(|member| member.servers()).collect::<Result<Vec<_>, _>>()?;
-    let mut gathering = Vec::new();
-    for (member, servers) in members.iter().zip(&servers) {
-        gathering.push(gather_all(deployment, member, servers));
-    }
-    let primaries = try_join_all(gathering).await?.into_iter().filter_map(|gathered| gathered.primary);
-    let mut findings =
-        globals::look(deployment, &primaries.map(|facts| (facts.instance.clone(), facts)).collect());
-    findings.retain(|finding| globals::FATAL.contains(&finding.code));
     Ok(findings)
 }
 
@@ -283,20 +256,13 @@ async fn gather_all(
     Ok(gathered)
 }
 
-/// The table filters of the channels, feeds, applications and global instances that touch the instance.
+/// The table filters of the channels and feeds that touch the instance.
 fn filters_of(deployment: &Deployment, instance: &str) -> Vec<TableFilter> {
     let touches = |channel: &&Channel| {
         channel.directions.iter().any(|direction| direction.from == instance || direction.to == instance)
     };
     let of_channels = deployment.channels.values().filter(touches).map(|channel| channel.tables_at(instance));
-    let globals = deployment.globals().filter(|(_, global)| global.has_member(instance));
-    let of_feeds = deployment.feeds_from(instance).map(|feed| feed.tables.clone());
-    let of_apps = deployment.apps_of(instance).map(|app| app.spec.table_filter());
-    of_channels
-        .chain(of_apps)
-        .chain(of_feeds)
-        .chain(globals.map(|(_, global)| global.routes.tables.clone()))
-        .collect()
+    of_channels.chain(deployment.feeds_from(instance).map(|feed| feed.tables.clone())).collect()
 }
 
 fn of_instance(deployment: &Deployment, instance: &Instance, facts: &InstanceFacts) -> Vec<Finding> {

@@ -1,15 +1,11 @@
 //! Builds the validated configuration of all sites, and checks its sections against each other.
 
-mod apps;
-mod brokers;
-mod clashes;
 mod deciders;
 mod failover;
 mod feeds;
 mod globals;
 mod homes;
 mod paths;
-mod places;
 mod relay;
 mod startup_keys;
 mod transition;
@@ -26,21 +22,18 @@ use weft_mysql::connect::ApplyAccount;
 
 use super::access::{self, Account};
 use super::alerts::AlertOptions;
-use super::app::App;
-use super::broker::SiteBroker;
 use super::channel::{Channel, Direction};
 use super::collector::{Collector, Tracing};
 use super::error::{ConfigError, ConfigProblem, known};
-use super::feed::Feed;
+use super::feed::{Feed, Sink};
 use super::filter_index::FilterIndex;
-use super::gateway::GatewayOptions;
 use super::home::HomeOptions;
 use super::instance::Instance;
 use super::line_numbers::line_of;
 use super::node::{Node, NodeDefaults};
+use super::overlap::shared_glob;
 use super::raw::RawDeployment;
 use super::security::{AdminTlsFiles, Security, SecurityFiles};
-use super::sink::Sink;
 use super::template::{Secret, process_environment};
 
 /// Longest name of a cluster, site, instance, node or channel in bytes.
@@ -58,14 +51,10 @@ pub struct Deployment {
     /// By full name.
     pub instances: BTreeMap<String, Instance>,
     pub nodes: BTreeMap<String, Node>,
-    pub brokers: Vec<SiteBroker>,
     pub channels: BTreeMap<String, Channel>,
     pub homes: BTreeMap<String, HomeOptions>,
     pub feeds: BTreeMap<String, Feed>,
     sinks: BTreeMap<String, Sink>,
-    /// The applications of the sync gateway.
-    pub apps: BTreeMap<String, App>,
-    gateway: GatewayOptions,
     /// The accounts of the HTTP API. If there are none, any caller on the node's own machine has access.
     pub accounts: Vec<Account>,
     /// `None` if the nodes send no alerts.
@@ -168,18 +157,14 @@ impl Deployment {
         self.directions().filter(move |(_, direction)| self.instances[&direction.to].site == site)
     }
 
-    /// Returns whether a channel, feed or application reads from the instance (full name), its binlog is archived, or it is a
+    /// Returns whether a channel or feed reads from the instance (full name), its binlog is archived, or it is a
     /// member of a global instance.
     pub fn is_source(&self, instance: &str) -> bool {
         let is_archived = self.instances.get(instance).is_some_and(|instance| instance.binlog.is_some());
-        is_archived || self.has_readers(instance) || self.globals_of(instance).next().is_some()
-    }
-
-    /// Whether a channel, feed or application reads from the instance (full name).
-    pub fn has_readers(&self, instance: &str) -> bool {
-        self.is_read_by_channel(instance)
+        is_archived
+            || self.is_read_by_channel(instance)
             || self.feeds_from(instance).next().is_some()
-            || self.apps_of(instance).next().is_some()
+            || self.globals_of(instance).next().is_some()
     }
 
     pub fn is_read_by_channel(&self, instance: &str) -> bool {
@@ -268,13 +253,10 @@ impl TryFrom<(&Path, &RawDeployment)> for Deployment {
             sites: raw.sites.keys().cloned().collect(),
             instances: BTreeMap::new(),
             nodes: BTreeMap::new(),
-            brokers: Vec::new(),
             channels: BTreeMap::new(),
             homes: BTreeMap::new(),
             feeds: BTreeMap::new(),
             sinks: BTreeMap::new(),
-            apps: BTreeMap::new(),
-            gateway: GatewayOptions::check(&raw.gateway)?,
             accounts: access::accounts(&raw.admin)?,
             alerts: raw.alerts.as_ref().map(AlertOptions::check).transpose()?,
             tracing: raw.tracing.as_ref().map(Tracing::check).transpose()?,
@@ -282,7 +264,6 @@ impl TryFrom<(&Path, &RawDeployment)> for Deployment {
             sharing: BTreeMap::new(),
             groups: BTreeMap::new(),
         };
-        deployment.add_brokers(raw)?;
         for (site, raw_site) in &raw.sites {
             check_name(&format!("sites.{site}"), site)?;
             for (short, raw_instance) in &raw_site.instances {
@@ -307,11 +288,9 @@ impl TryFrom<(&Path, &RawDeployment)> for Deployment {
             deployment.add_channel(Channel::check(name, raw_channel)?)?;
         }
         deployment.check_globals()?;
-        deployment.limit_channels_from_globals(raw)?;
         deployment.add_feeds(raw)?;
-        deployment.add_apps(raw)?;
         deployment.groups = deciders::groups(&deployment);
-        clashes::check_one_way_into_two_way(&deployment)?;
+        check_one_way_into_two_way(&deployment)?;
         relay::check(&deployment)?;
         deciders::check_groups(&mut deployment)?;
         deployment.add_homes(raw)?;
@@ -333,6 +312,86 @@ fn check_name(key: &str, name: &str) -> Result<(), ConfigProblem> {
 }
 
 impl Deployment {
+    fn add_instance(&mut self, new: Instance) -> Result<(), ConfigProblem> {
+        for other in self.instances.values() {
+            let (what, fix) = if other.id == new.id {
+                ("the names of the two instances hash to the same internal id", "rename one of them")
+            } else if other.places().any(|place| new.places().any(|of_new| of_new == place)) {
+                ("both instances use the same server", "give each instance its own url")
+            } else {
+                continue;
+            };
+            return Err(ConfigProblem::Clash {
+                key: new.key(),
+                other: other.key(),
+                what: what.to_owned(),
+                fix: fix.to_owned(),
+            });
+        }
+        self.instances.insert(new.name.clone(), new);
+        Ok(())
+    }
+
+    /// Nodes that are reached at the same host share a machine, so they need different ports and directories.
+    fn add_node(&mut self, new: Node) -> Result<(), ConfigProblem> {
+        let clash = |key: String, other: String, what: String, fix: &str| {
+            Err(ConfigProblem::Clash { key, other, what, fix: fix.to_owned() })
+        };
+        let (admin, data) = new.as_written();
+        let port = "use a different port for each";
+        let listens = |at: &Option<String>, other: &str| at.as_deref() == Some(other);
+        let both = |at: &Option<String>| format!("both listen at {}", at.as_deref().unwrap_or_default());
+        if listens(&admin, &new.peer.to_string()) {
+            return clash(new.admin_key(), new.peer_key(), both(&admin), port);
+        }
+        for other in self.nodes.values() {
+            let (other_admin, other_data) = other.as_written();
+            if other.id == new.id {
+                let key = |node: &Node| format!("sites.{}.nodes.{}", node.site, node.id);
+                let what = "both nodes have the same id".to_owned();
+                return clash(key(&new), key(other), what, "rename one of them");
+            }
+            let one_machine = new.machine().is_some() && other.machine() == new.machine();
+            if one_machine && other.peer.overlaps(&new.peer) {
+                let what = format!("both listen at {}", new.peer);
+                return clash(new.peer_key(), other.peer_key(), what, port);
+            }
+            if other.advertised_address() == new.advertised_address() {
+                let what = format!("other nodes would connect to both at {}", new.advertised_address());
+                return clash(
+                    new.advertised_address_key(),
+                    other.advertised_address_key(),
+                    what,
+                    "give each node its own address",
+                );
+            }
+            if !one_machine {
+                continue;
+            }
+            if admin.is_some() && other_admin == admin {
+                return clash(new.admin_key(), other.admin_key(), both(&admin), port);
+            }
+            if listens(&other_admin, &new.peer.to_string()) {
+                return clash(
+                    new.peer_key(),
+                    other.admin_key(),
+                    format!("both listen at {}", new.peer),
+                    port,
+                );
+            }
+            if listens(&admin, &other.peer.to_string()) {
+                return clash(new.admin_key(), other.peer_key(), both(&admin), port);
+            }
+            if data.is_some() && other_data == data {
+                let what =
+                    format!("both nodes use the data directory {}", data.as_deref().unwrap_or_default());
+                return clash(new.data_key(), other.data_key(), what, "give each node its own directory");
+            }
+        }
+        self.nodes.insert(new.id.clone(), new);
+        Ok(())
+    }
+
     fn add_channel(&mut self, new: Channel) -> Result<(), ConfigProblem> {
         for direction in &new.directions {
             for (name, one_way) in [(&direction.from, "from"), (&direction.to, "to")] {
@@ -351,7 +410,7 @@ impl Deployment {
             new.instances().flat_map(|instance| self.sharing(instance, &new.tables_at(instance))).collect();
         others.sort_unstable_by_key(|other| &other.name);
         others.dedup_by_key(|other| &other.name);
-        others.into_iter().try_for_each(|other| clashes::check_overlap(&new, other))?;
+        others.into_iter().try_for_each(|other| check_overlap(&new, other))?;
         for instance in new.instances() {
             let there = self.sharing.entry(instance.to_owned()).or_default();
             there.add(new.name.clone(), new.tables_at(instance));
@@ -370,4 +429,68 @@ impl Deployment {
         let found = self.sharing.get(instance).map(|there| there.candidates(tables));
         found.into_iter().flatten().map(|(name, _)| &self.channels[name])
     }
+}
+
+/// Rejects a one-way channel into a table that the target also replicates both ways. The one-way channel may
+/// overwrite a newer row, which would survive at the third instance, so the two would differ for ever.
+fn check_one_way_into_two_way(deployment: &Deployment) -> Result<(), ConfigProblem> {
+    for (feed, into) in deployment.directions().filter(|(channel, _)| !channel.is_two_way()) {
+        let brought = feed.tables_at(&into.to);
+        let two_way = deployment.sharing(&into.to, &brought).filter(|channel| channel.is_two_way());
+        let held = two_way.flat_map(|channel| channel.directions.iter().map(move |one| (channel, one)));
+        for (other, held) in held.filter(|(_, held)| held.from == into.to) {
+            let kept = other.tables_at(&into.to);
+            let Some(glob) = shared_glob(&brought, &kept) else { continue };
+            return Err(ConfigProblem::Clash {
+                key: format!("channels.{}.tables", feed.name),
+                other: format!("channels.{}.tables", other.name),
+                what: format!(
+                    "{glob} is replicated both ways between {} and {}. A one-way channel into {} \
+                     overwrites rows without comparing their versions, so the two instances could end up \
+                     different",
+                    held.from, held.to, into.to
+                ),
+                fix: format!("use between in channels.{}, or give the channels different tables", feed.name),
+            });
+        }
+    }
+    Ok(())
+}
+
+/// Rejects two channels that replicate one table between the same two instances.
+fn check_overlap(new: &Channel, other: &Channel) -> Result<(), ConfigProblem> {
+    renamed_into_another(new, other).map_or(Ok(()), Err)?;
+    renamed_into_another(other, new).map_or(Ok(()), Err)?;
+    let joins = |a: &Direction, b: &Direction| a == b || (a.from == b.to && a.to == b.from);
+    let joined = new.directions.iter().find(|a| other.directions.iter().any(|b| joins(a, b)));
+    let Some(direction) = joined else { return Ok(()) };
+    let shared = [&direction.from, &direction.to].into_iter().find_map(|instance| {
+        let (own, others) = (new.tables_at(instance), other.tables_at(instance));
+        shared_glob(&own, &others).map(str::to_owned)
+    });
+    let Some(glob) = shared else { return Ok(()) };
+    Err(ConfigProblem::Clash {
+        key: format!("channels.{}.tables", new.name),
+        other: format!("channels.{}.tables", other.name),
+        what: format!("both channels replicate {glob} between {} and {}", direction.from, direction.to),
+        fix: "keep each table in only one of the channels, and use between to replicate it both ways"
+            .to_owned(),
+    })
+}
+
+/// If one channel renames a table, no other channel may write to the renamed table at that target.
+fn renamed_into_another(renaming: &Channel, other: &Channel) -> Option<ConfigProblem> {
+    renaming.directions.iter().find_map(|direction| {
+        let into_same = other.directions.iter().any(|theirs| theirs.to == direction.to);
+        let transforms = renaming.transforms(direction);
+        let theirs = other.tables_at(&direction.to);
+        let mut renamed = transforms.list.iter().filter_map(|transform| transform.rename_table.as_ref());
+        let name = renamed.find(|name| into_same && theirs.chooses(name))?;
+        Some(ConfigProblem::Clash {
+            key: format!("channels.{}.transform", renaming.name),
+            other: format!("channels.{}.tables", other.name),
+            what: format!("both channels write to table {name} at {}", direction.to),
+            fix: format!("add \"!{name}\" to channels.{}.tables", other.name),
+        })
+    })
 }

@@ -2,13 +2,10 @@
 //! modules of `config` validate the values.
 
 pub mod alerts;
-pub mod broker;
-pub mod gateway;
 pub mod global;
 pub mod home;
 mod reader;
 pub(super) mod retired;
-pub mod sink;
 pub mod verify;
 
 use std::collections::BTreeMap;
@@ -38,19 +35,13 @@ pub struct RawDeployment {
     #[serde(default)]
     pub sites: BTreeMap<String, RawSite>,
     #[serde(default)]
-    pub brokers: BTreeMap<String, broker::RawBroker>,
-    #[serde(default)]
     pub channels: BTreeMap<String, RawChannel>,
     #[serde(default)]
     pub homes: BTreeMap<String, home::RawHome>,
     #[serde(default)]
     pub feeds: BTreeMap<String, RawFeed>,
     #[serde(default)]
-    pub sinks: BTreeMap<String, sink::RawSink>,
-    #[serde(default)]
-    pub gateway: gateway::RawGateway,
-    #[serde(default)]
-    pub apps: BTreeMap<String, gateway::RawApp>,
+    pub sinks: BTreeMap<String, RawSink>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -145,8 +136,6 @@ pub struct RawBinlog {
     #[serde(default)]
     pub accounts: Vec<RawBinlogAccount>,
     pub tls: Option<RawBinlogTls>,
-    #[serde(default)]
-    pub allow_plaintext: bool,
 }
 
 #[derive(Debug)]
@@ -221,7 +210,6 @@ pub struct RawNode {
     pub peer: String,
     pub advertise: Option<String>,
     pub admin: Option<String>,
-    pub gateway: Option<String>,
     pub data: Option<String>,
     pub zone: Option<String>,
 }
@@ -342,6 +330,27 @@ pub struct RawFeed {
 pub enum RawFeedStart {
     Now,
     Copy,
+}
+
+/// `Debug` is not derived, because the URL may contain a password.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RawSink {
+    pub url: String,
+    pub password_file: Option<String>,
+    pub ca: Option<String>,
+    pub exchange: Option<String>,
+    pub topic: Option<String>,
+    pub statements_topic: Option<String>,
+    pub transactions_topic: Option<String>,
+    pub exactly_once: Option<bool>,
+    pub schema: Option<bool>,
+}
+
+impl fmt::Debug for RawSink {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RawSink").finish_non_exhaustive()
+    }
 }
 
 /// How often the heartbeat row is written.

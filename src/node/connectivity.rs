@@ -34,9 +34,6 @@ const ASK_AFTER: Duration = Duration::from_millis(300);
 /// keeps a new session waiting.
 const DOWN_AFTER: Duration = Duration::from_secs(3);
 
-/// How long a change in the reachability of its members must last before it can move a global instance.
-const MEMBERS_SETTLE: Duration = Duration::from_secs(5);
-
 /// The handle of the background tasks of one configuration.
 pub struct BackgroundTasks(JoinHandle<()>);
 
@@ -80,7 +77,6 @@ pub fn start_background_tasks(state: Arc<NodeState>, runtime: Arc<Runtime>) -> B
             stalls::keep_looking(&state, &runtime),
             state.copies.attend(&runtime),
             state.feeds.attend(&runtime),
-            state.gateway.attend(&runtime),
             state.homes.attend(&runtime),
             state.archives.attend(&runtime),
             watch::attend(&runtime, &*state.repairs.sites)
@@ -95,17 +91,9 @@ async fn keep_judging_global(runtime: &Runtime, worker: &InstanceWorker) {
         global.is_some_and(|global| global.has_member(&other.instance))
     };
     let members: Vec<&Arc<InstanceWorker>> = runtime.workers.iter().filter(is_member).collect();
-    let (mut reaches_all, mut since) = (true, Instant::now());
     loop {
         let role = worker.role.borrow().clone();
         let serves = matches!(role, Role::Serve { .. });
-        let now = members.iter().all(|member| member.reach() != Some(Reach::NOTHING));
-        if std::mem::replace(&mut reaches_all, now) != now {
-            since = Instant::now();
-        }
-        // Nodes notice a change at different times, so the serving node gets the benefit of the doubt. The log then
-        // stays where it is when a member joins, or fails or returns for all nodes.
-        let is_fit = if since.elapsed() < MEMBERS_SETTLE { serves } else { reaches_all };
         let sight = ReachObservation {
             serves,
             fails_here: runtime
@@ -114,7 +102,8 @@ async fn keep_judging_global(runtime: &Runtime, worker: &InstanceWorker) {
                 .is_some_and(|plan| plan.archive.0.is_failing()),
             lacks_history: false,
             database: true,
-            heard: is_fit.into(),
+            // A member that no node reaches lowers all scores alike, so the instance stays where it is.
+            heard: members.iter().filter(|member| member.reach() != Some(Reach::NOTHING)).count(),
             served_with: runtime.neighbours.served_with(&worker.instance),
         };
         let reach = sight.judge().filter(|_| !matches!(role, Role::Rest | Role::Leave));
@@ -163,11 +152,7 @@ impl<'a> ConnectivityMonitor<'a> {
             .iter()
             .map(|direction| &runtime.neighbours.deployment.instances[&direction.from].site);
         let others = sources.filter(|site| **site != state.node.site);
-        let thresholds_of = |site: &str| {
-            let delay_max = runtime.neighbours.routes.delay_to(site);
-            delay_max.map_or(HealthThresholds::SITE, HealthThresholds::site_behind_broker)
-        };
-        let sites = others.map(|site| (site.clone(), health_of(thresholds_of(site)))).collect();
+        let sites = others.map(|site| (site.clone(), health_of(HealthThresholds::SITE))).collect();
         let database = health_of(HealthThresholds::DATABASE);
         ConnectivityMonitor {
             state,
@@ -235,7 +220,7 @@ impl<'a> ConnectivityMonitor<'a> {
         let heard = self.state.heard.lock().unwrap_or_else(PoisonError::into_inner);
         for (report, at) in heard.values() {
             if let Some(site) = self.sites.get_mut(&report.site) {
-                site.answered(at.received.saturating_duration_since(self.began.into_std()));
+                site.answered(at.saturating_duration_since(self.began.into_std()));
             }
         }
     }

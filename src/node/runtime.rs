@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
-use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -17,7 +16,6 @@ use weft_core::outputs::feed::throttle::ReaderCpuBudget;
 use weft_core::transport::link::message::Pull;
 
 use crate::config::{Deployment, SinkAccess};
-use crate::copy::source::TableOrigin;
 use crate::node::error::NodeError;
 use crate::node::neighbours::Neighbours;
 use crate::node::preflight::refuse_what_cannot_work;
@@ -30,7 +28,6 @@ use crate::node::serving::traces::Traces;
 use crate::node::serving::{direction, resolver};
 use crate::watch::marks::InstanceMarks;
 use crate::watch::report::WatchReport;
-use weft_mysql::apply::table_session::shape_sessions::ShapeSessions;
 use weft_mysql::binlog_end::BinlogEndReader;
 use weft_mysql::migrations::MigrationStore;
 use weft_mysql::servers::Servers;
@@ -68,8 +65,6 @@ pub struct Runtime {
     pub homes: BTreeMap<String, LocalMap>,
     /// By instance: asks its primary where the binlog ends.
     pub binlog_ends: BTreeMap<String, BinlogEndReader>,
-    /// By application: the sessions that read its snapshots while this node serves its instance.
-    pub shape_sessions: BTreeMap<String, ShapeSessions>,
     /// By instance of a two-way channel: its fence, and the switchover to it.
     pub switchovers: BTreeMap<String, SwitchoverSlot>,
     /// The copy jobs of each direction into this site.
@@ -107,7 +102,6 @@ impl Runtime {
             migrations: BTreeMap::new(),
             homes: BTreeMap::new(),
             binlog_ends: BTreeMap::new(),
-            shape_sessions: BTreeMap::new(),
             switchovers: BTreeMap::new(),
             job_lists: Vec::new(),
             sinks: BTreeMap::new(),
@@ -116,15 +110,6 @@ impl Runtime {
             closed: CancellationToken::new(),
             served: ServedSources::of([]),
             traces: None,
-        }
-    }
-
-    /// Where the tables are of an instance for which this node has an instance worker.
-    pub fn table_origin(&self, instance: &str) -> TableOrigin {
-        let plan = self.archives.get(instance);
-        match plan.and_then(|plan| plan.members.0.clone().zip(plan.log.0.clone())) {
-            Some((members, log)) => TableOrigin::Global(members, log),
-            None => TableOrigin::Server(self.servers[instance].clone()),
         }
     }
 
@@ -144,9 +129,8 @@ impl Runtime {
         let used: Vec<_> = deployment.at_work(&node.site).collect();
         let servers = |instance: &crate::config::Instance| {
             let here = opened.iter().find(|one| one.captured.name == instance.name);
-            let known = here
-                .and_then(|one| one.servers.clone())
-                .map_or_else(|| instance::servers(deployment, instance), Ok)?;
+            let known =
+                here.map_or_else(|| instance::servers(deployment, instance), |one| Ok(one.servers.clone()))?;
             Ok((instance.name.clone(), known))
         };
         let databases = used.iter().copied().filter(|instance| instance.global.is_none());
@@ -181,19 +165,10 @@ impl Runtime {
                 .directions()
                 .any(|(channel, direction)| channel.is_two_way() && direction.to == instance)
         };
-        let switchovers = opened.iter().filter(|one| is_two_way(&one.captured.name)).filter_map(|one| {
-            Some((
-                one.captured.name.clone(),
-                SwitchoverSlot::new(one.captured.args.clone(), one.servers.clone()?),
-            ))
-        });
-        let shape_sessions = deployment.apps_at(&node.site).filter_map(|(app, instance)| {
-            let sessions =
-                ShapeSessions::new(instance, servers.get(instance)?.clone(), app.spec.limits.sessions / 2);
-            Some((app.spec.name.clone(), sessions))
+        let switchovers = opened.iter().filter(|one| is_two_way(&one.captured.name)).map(|one| {
+            (one.captured.name.clone(), SwitchoverSlot::new(one.captured.args.clone(), one.servers.clone()))
         });
         Ok(Runtime {
-            shape_sessions: shape_sessions.collect(),
             switchovers: switchovers.collect(),
             workers,
             marks: servers.iter().map(marks).collect(),
@@ -260,11 +235,6 @@ impl CurrentRuntime {
 
     pub fn get(&self) -> Arc<Runtime> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    /// What the deadline of a request must add for a round trip through a message broker. It is zero without brokers.
-    pub fn broker_delay(&self) -> Duration {
-        self.get().neighbours.routes.delay_max()
     }
 
     pub fn set(&self, runtime: Runtime) {

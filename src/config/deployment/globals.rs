@@ -8,7 +8,6 @@ use crate::config::error::{ConfigProblem, known};
 use crate::config::global::GlobalOptions;
 use crate::config::instance::Instance;
 use crate::config::overlap::may_share;
-use crate::config::raw::RawDeployment;
 
 impl Deployment {
     /// The options of the instance (full name), if it is a global instance.
@@ -26,20 +25,11 @@ impl Deployment {
         self.globals().filter(move |(_, global)| global.has_member(member)).map(|(instance, _)| instance)
     }
 
-    /// The members of a global instance, or else the instance itself. Their servers store Weft's state of the instance.
-    pub fn databases_of<'a>(&'a self, instance: &'a Instance) -> Vec<&'a Instance> {
-        match &instance.global {
-            Some(global) => global.members.iter().map(|member| &self.instances[member]).collect(),
-            None => vec![instance],
-        }
-    }
-
     pub(super) fn check_globals(&self) -> Result<(), ConfigProblem> {
         for (instance, global) in self.globals() {
             let key = format!("{}.global.members", instance.key());
             global.members.iter().try_for_each(|member| self.check_member(&key, instance, member))?;
             self.refuse_joined_members(&key, global)?;
-            self.refuse_feedback(&instance.name, global)?;
             let mut earlier = self.globals().take_while(|(other, _)| other.name != instance.name);
             if let Some((other, _)) = earlier.find(|(_, other)| other.server_id == global.server_id) {
                 return Err(ConfigProblem::Clash {
@@ -58,45 +48,6 @@ impl Deployment {
             what: format!("writing to the global instance {}, which has no tables of its own", into.to),
             fix: format!("use {} only as the source of a one-way channel", into.to),
         })
-    }
-
-    /// Turns off what needs a database server at the source of a channel, and refuses it if the file asks for it.
-    pub(super) fn limit_channels_from_globals(&mut self, raw: &RawDeployment) -> Result<(), ConfigProblem> {
-        let instances = &self.instances;
-        let reads_global = |channel: &&mut Channel| instances[&channel.directions[0].from].global.is_some();
-        for channel in self.channels.values_mut().filter(reads_global) {
-            let written = &raw.channels[&channel.name];
-            let asked = [
-                ("verify", channel.verify.take().is_some() && written.verify.is_some()),
-                (
-                    "stored_objects",
-                    std::mem::take(&mut channel.stored_objects) && written.stored_objects.is_some(),
-                ),
-            ];
-            if let Some((name, _)) = asked.into_iter().find(|(_, is_asked)| *is_asked) {
-                return Err(ConfigProblem::Unsupported {
-                    key: format!("channels.{}.{name}", channel.name),
-                    what: format!("{name} for a channel from a global instance"),
-                    fix: "remove the key".to_owned(),
-                });
-            }
-        }
-        Ok(())
-    }
-
-    /// The global instances that get more members or other tables in `new`, and the members that join them.
-    pub fn changed_globals(&self, new: &Deployment) -> BTreeSet<String> {
-        let mut changed = BTreeSet::new();
-        for (instance, global) in new.globals() {
-            let before = self.global(&instance.name);
-            let joining = Vec::from_iter(
-                global.members.iter().filter(|one| !before.is_some_and(|old| old.has_member(one))),
-            );
-            if !joining.is_empty() || before.is_some_and(|before| before.routes != global.routes) {
-                changed.extend(joining.into_iter().chain([&instance.name]).cloned());
-            }
-        }
-        changed
     }
 
     fn check_member(&self, key: &str, global: &Instance, member: &str) -> Result<(), ConfigProblem> {
@@ -152,20 +103,6 @@ impl Deployment {
             }
         }
         Ok(())
-    }
-
-    /// Refuses a channel that writes merged tables from the log to a member. Their changes would circle for ever.
-    fn refuse_feedback(&self, name: &str, global: &GlobalOptions) -> Result<(), ConfigProblem> {
-        let mut into_members =
-            self.directions().filter(|(_, way)| way.from == name && global.has_member(&way.to));
-        let found =
-            into_members.find(|(channel, way)| may_share(&channel.tables_at(&way.to), &global.routes.tables));
-        let Some((channel, way)) = found else { return Ok(()) };
-        Err(ConfigProblem::Unsupported {
-            key: format!("channels.{}.to", channel.name),
-            what: format!("writing merged tables of {name} back into its member {}", way.to),
-            fix: "choose a target that is not a member".to_owned(),
-        })
     }
 
     /// Refuses changes after which a position of a global binlog would mean something else, or changes would be lost.

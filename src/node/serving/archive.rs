@@ -6,38 +6,24 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use rustls::ServerConfig;
-use weft_actors::global::GlobalLog;
 use weft_mysql::connect::Endpoint;
-use weft_mysql::global::GlobalMembers;
 use weft_storage::archive::DiskArchive;
 use weft_storage::data::DataDir;
 
-use super::global_source;
 use crate::admin::AdminTls;
 use crate::config::{BinlogListener, ConfigError, Deployment, GlobalOptions, Instance, Node, ServerAccess};
 
 /// The archives on disk, by instance. Each is opened once per process, and shared by its readers and its
 /// writer.
 #[derive(Default)]
-pub struct DiskArchives {
-    archives: Mutex<BTreeMap<String, Arc<DiskArchive>>>,
-    logs: Mutex<BTreeMap<String, Arc<GlobalLog>>>,
-}
+pub struct DiskArchives(Mutex<BTreeMap<String, Arc<DiskArchive>>>);
 
 impl DiskArchives {
     /// Returns `None` if the instance has no archive.
     pub fn of(&self, data: &DataDir, instance: &Instance) -> Option<Arc<DiskArchive>> {
-        let mut all = self.archives.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let new = || Arc::new(DiskArchive::new(&data.archive(&instance.name)));
         instance.binlog.as_ref().map(|_| all.entry(instance.name.clone()).or_insert_with(new).clone())
-    }
-
-    /// Returns `None` unless the instance is a global one.
-    pub fn global(&self, data: &DataDir, instance: &Instance) -> Option<Arc<GlobalLog>> {
-        let archive = instance.global.as_ref().and_then(|_| self.of(data, instance))?;
-        let mut all = self.logs.lock().unwrap_or_else(PoisonError::into_inner);
-        let new = || Arc::new(GlobalLog::new(&instance.name, archive));
-        Some(all.entry(instance.name.clone()).or_insert_with(new).clone())
     }
 }
 
@@ -60,10 +46,6 @@ pub struct ArchivePlan {
     /// For a global instance, the servers of all its members.
     pub endpoints: Vec<Endpoint>,
     pub global: Option<GlobalOptions>,
-    /// The members of a global instance, for those who read its tables.
-    pub members: Derived<Option<Arc<GlobalMembers>>>,
-    /// The log of a global instance. Readers must use its released part instead of `archive`.
-    pub log: Derived<Option<Arc<GlobalLog>>>,
     pub listener: Option<BinlogListener>,
     pub directory: PathBuf,
     pub archive: Derived<Arc<DiskArchive>>,
@@ -84,7 +66,10 @@ pub fn listener(
 }
 
 fn endpoints(deployment: &Deployment, instance: &Instance) -> Result<Vec<Endpoint>, ConfigError> {
-    let databases = deployment.databases_of(instance);
+    let databases = match &instance.global {
+        Some(global) => global.members.iter().map(|member| &deployment.instances[member]).collect(),
+        None => vec![instance],
+    };
     let servers = databases.into_iter().map(Instance::servers).collect::<Result<Vec<_>, _>>()?;
     Ok(servers.iter().flatten().map(ServerAccess::endpoint).collect())
 }
@@ -100,16 +85,12 @@ pub fn plan_all(
             continue;
         };
         let (listener, tls) = listener(deployment, instance)?;
-        let members =
-            instance.global.as_ref().map(|global| global_source::members(deployment, &instance.name, global));
         let plan = ArchivePlan {
             instance: instance.name.clone(),
             node: node.id.clone(),
             keep_bytes: binlog.keep.0,
             endpoints: endpoints(deployment, instance)?,
             global: instance.global.clone(),
-            members: Derived(members.transpose()?),
-            log: Derived(archives.global(data, instance)),
             listener,
             directory: data.archive(&instance.name),
             archive: Derived(archive),

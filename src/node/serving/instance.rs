@@ -20,7 +20,6 @@ use crate::config::{Deployment, Instance, ServerAccess};
 use crate::node::error::NodeError;
 use crate::node::neighbours::Neighbours;
 use crate::node::serving::context::NodeContext;
-use crate::node::serving::global_source;
 use crate::node::serving::store::InstanceStore;
 use crate::node::serving::traces::Traces;
 use weft_mysql::servers::Servers;
@@ -38,9 +37,8 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
 /// An instance whose binlog this node captures.
 pub struct LocalInstance {
     pub captured: Arc<CapturedInstance>,
-    /// Shared with the directions into the instance, so that they write to the server that is captured. A
-    /// global instance has none.
-    pub servers: Option<Arc<Servers>>,
+    /// Shared with the directions into the instance, so that they write to the server that is captured.
+    pub servers: Arc<Servers>,
 }
 
 /// Opens the stored state of every instance of this site from which a channel or feed reads.
@@ -55,9 +53,7 @@ pub fn open_all(
     let deployment = &neighbours.deployment;
     let site = &context.node.site;
     let here = deployment.instances.values().filter(|instance| instance.site == *site);
-    // Replicas get a global binlog from its files, so it is captured only for other readers.
-    here.filter(|instance| deployment.is_source(&instance.name))
-        .filter(|instance| instance.global.is_none() || deployment.has_readers(&instance.name))
+    here.filter(|instance| instance.global.is_none() && deployment.is_source(&instance.name))
         .map(|instance| LocalInstance::open(context, neighbours, instance, traces))
         .collect()
 }
@@ -82,7 +78,7 @@ impl LocalInstance {
     ) -> Result<LocalInstance, NodeError> {
         let NodeContext { node, data, watermarks, clock, peers, .. } = context;
         let deployment: &Deployment = &neighbours.deployment;
-        let servers = instance.global.is_none().then(|| servers(deployment, instance)).transpose()?;
+        let servers = servers(deployment, instance)?;
         let archive = context.archives.of(data, instance).map(|archive| archive as _);
         let options = BufferOptions {
             instance: instance.name.clone(),
@@ -113,27 +109,10 @@ impl LocalInstance {
             inbound: inbound.clone(),
             buffer: buffer.clone(),
         });
-        let source = match &servers {
-            Some(servers) => {
-                let source = ServerSource::among(servers.clone(), &instance.name, &node.id);
-                Source::of(source.with_archive(archive).with_reporter(reporter))
-            }
-            None => {
-                let log = context
-                    .archives
-                    .global(data, instance)
-                    .expect("an instance without servers is a global one");
-                global_source::source(deployment, &instance.name, log.released(), &node.id)?
-            }
-        };
+        let source = ServerSource::among(servers.clone(), &instance.name, &node.id);
+        let source = Source::of(source.with_archive(archive).with_reporter(reporter));
         let relays = relays(deployment, &instance.name);
         let trace = traces.map(|traces| traces.of_source(instance, !relays.is_empty())).unwrap_or_default();
-        let mut feeds = deployment.captured_feeds(&instance.name);
-        for (global, options) in
-            deployment.globals().filter(|(_, options)| options.has_member(&instance.name))
-        {
-            feeds.add_global(&global.name, options.routes.tables.clone());
-        }
         let args = ReplicatorArgs {
             instance: instance.name.clone(),
             id: instance.id,
@@ -143,7 +122,7 @@ impl LocalInstance {
             ledger: Arc::new(SharedLedger::new(Ledger::default())),
             clock: clock.clone(),
             wanted: touching.map(|(channel, _)| channel.tables_at(&instance.name)).collect(),
-            feeds,
+            feeds: deployment.captured_feeds(&instance.name),
             merges: merged.map(|channel| channel.tables_at(&instance.name)).collect(),
             outgoing,
             heartbeat: instance.heartbeat,

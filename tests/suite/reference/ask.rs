@@ -129,7 +129,6 @@ fn required(path: &str, keys: &[(String, Shape)]) -> Vec<String> {
             Shape::Choice(texts) => Value::String(texts[0].clone()),
             Shape::List(_) => Value::Array(Vec::new()),
             Shape::Named(_) => Value::Table(Table::new()),
-            Shape::Other(words) if words.contains("number") => Value::Integer(1),
             _ => Value::String(ODD.to_owned()),
         };
         given.insert(name, value);
@@ -154,10 +153,6 @@ pub fn with(path: &str, value: Value) -> Result<Deployment, ConfigProblem> {
         let instances = file["sites"]["sh"]["instances"].as_table_mut().expect("a table");
         instances.extend(all.parse::<Table>().expect("TOML"));
     }
-    if path.starts_with("brokers.") {
-        let broker = "token_file = 'token'\nbrokers.NAME = { url = 'nats://mq', sites = ['sh', 'bj'] }";
-        file.extend(broker.parse::<Table>().expect("TOML"));
-    }
     if path.starts_with("homes.") {
         let map = "homes.NAME = { channel = 'orders', tables = { 'shop.t' = 'id' }, by = 'modulo', buckets = 2, \
                    initial = { sh = '0-1' } }";
@@ -171,11 +166,6 @@ pub fn with(path: &str, value: Value) -> Result<Deployment, ConfigProblem> {
         let feed =
             "sinks.NAME.url = 'kafka://k'\nfeeds.NAME = { from = 'sh.main', tables = ['a.*'], to = 'NAME' }";
         file.extend(feed.parse::<Table>().expect("TOML"));
-    }
-    if path.starts_with("apps.") {
-        let app =
-            "apps.NAME = { instances = ['sh.main'], tables.'a.t' = { columns = ['id'], read = 'public' } }";
-        file.extend(app.parse::<Table>().expect("TOML"));
     }
     let (parents, name) = path.rsplit_once('.').unwrap_or(("", &path));
     let mut table = &mut file;

@@ -1,16 +1,8 @@
 //! The descriptions of the keys in docs/configuration.md. Links in them are relative to that page.
 
-mod flows;
-
-use std::sync::LazyLock;
-
 /// The path, the default as it is written in the file (empty if there is none), and the description of each key.
 /// A description has no final period, because the page adds one.
-type KeyMeaning = (&'static str, &'static str, &'static str);
-
-pub static KEYS: LazyLock<Vec<KeyMeaning>> = LazyLock::new(|| [OF_SITES, flows::KEYS].concat());
-
-const OF_SITES: &[KeyMeaning] = &[
+pub const KEYS: &[(&str, &str, &str)] = &[
     (
         "cluster",
         "",
@@ -73,12 +65,6 @@ const OF_SITES: &[KeyMeaning] = &[
         "alerts.ca",
         "",
         "A PEM file with CA certificates for the receivers, trusted in addition to the public CAs",
-    ),
-    (
-        "alerts.proxy",
-        "",
-        "An HTTP proxy for the webhook and the heartbeat, as `http://HOST:PORT` or \
-         `http://USER:PASSWORD@HOST:PORT`",
     ),
     (
         "alerts.email.relay",
@@ -167,12 +153,7 @@ const OF_SITES: &[KeyMeaning] = &[
         "sites.NAME.instances.NAME.binlog.listen",
         "",
         "Where the binlog server listens on each node: a port, or `HOST:PORT`. A port is open to other \
-         machines only if `tls` or `allow_plaintext` is set",
-    ),
-    (
-        "sites.NAME.instances.NAME.binlog.allow_plaintext",
-        "false",
-        "Allows clients on other machines to read the binlog without TLS",
+         machines only if `tls` is set",
     ),
     ("sites.NAME.instances.NAME.binlog.accounts[].user", "", "The user name, without the host part"),
     (
@@ -247,4 +228,289 @@ const OF_SITES: &[KeyMeaning] = &[
         "",
         "The node's failure domain, such as a rack. The default is the site's `zone`",
     ),
+    ("channels.NAME.between", "", "The two instances of a two-way channel"),
+    ("channels.NAME.from", "", "The source instance of a one-way channel"),
+    ("channels.NAME.to", "", "The target instance of a one-way channel"),
+    (
+        "channels.NAME.tables",
+        "",
+        "Patterns of the form `schema.table`, in which `*` is a wildcard. A pattern that starts with `!` \
+         excludes tables",
+    ),
+    (
+        "channels.NAME.start",
+        "\"now\"",
+        "Where a new channel starts. `\"copy\"` also [copies the existing \
+         rows](guides/copy-existing-data.md). A [position](reference/copy.md#start-positions) is written \
+         as `{ \"sh.main\" = \"gtid:…\" }` or `{ \"sh.main\" = \"file:NAME:POSITION\" }`",
+    ),
+    (
+        "channels.NAME.consistency",
+        "\"transaction\"",
+        "`ordered` commits transactions in the source's order. `transaction` commits each transaction \
+         atomically, but may reorder transactions that share no row. `row` keeps only the order of the \
+         changes to each row",
+    ),
+    (
+        "channels.NAME.conflict",
+        "\"last-write-wins\"",
+        "The [conflict rule](reference/conflicts.md). A one-way channel has no conflicts, and always uses \
+         `none`",
+    ),
+    (
+        "channels.NAME.column",
+        "",
+        "For `conflict = \"column\"`: the row with the greater value in this column wins",
+    ),
+    (
+        "channels.NAME.site_priority",
+        "",
+        "For `conflict = \"site-priority\"`: all sites of the channel, with the highest priority first",
+    ),
+    (
+        "channels.NAME.sums",
+        "",
+        "For `conflict = \"merge\"`: the columns whose [increments are added \
+         up](reference/conflicts.md#the-merge-rule), as patterns of the form `schema.table.column`",
+    ),
+    (
+        "channels.NAME.accept",
+        "",
+        "Codes of errors of `weft check` that the channel accepts, such as `[\"auto-increment\"]`. A channel with any \
+         other error is not applied, and does not start for the first time",
+    ),
+    (
+        "channels.NAME.alert_losses",
+        "",
+        "Table patterns. When a conflict loses a write to one of these tables, Weft logs the row and \
+         raises an alert",
+    ),
+    (
+        "channels.NAME.decides",
+        "",
+        "The site that decides conflicts under the rules `merge`, `home`, `column`, `site-priority` and `webhook`. \
+         The default is the site of the first instance in `between`. If several channels share the tables, \
+         the channel whose name sorts first counts",
+    ),
+    ("channels.NAME.shards", "8", "The number of connections that apply changes to the target in parallel"),
+    (
+        "channels.NAME.in_flight",
+        "\"64MiB\"",
+        "The most data that each direction may have fetched but not yet applied. Weft starts with 8 MiB \
+         and uses more as the target needs it",
+    ),
+    (
+        "channels.NAME.batch_rows_max",
+        "5000",
+        "The most rows that are committed in one transaction at the target. They stay locked until the \
+         commit. A batch exceeds 10000 rows only if they belong to many tables. The default for a one-way \
+         channel is 40000",
+    ),
+    (
+        "channels.NAME.fence_timeout",
+        "\"200ms\"",
+        "How long a batch may hold its row locks while it waits for Weft to read the target's earlier \
+         commits from the binlog. After this time it releases the locks and retries, doubling the time up \
+         to 10 seconds",
+    ),
+    (
+        "channels.NAME.ddl",
+        "\"stop\"",
+        "How [schema changes](reference/ddl.md) are handled. `replicate` runs them at the target, or holds \
+         the table for an operator. `ignore` leaves them out. `stop` also leaves them out, but TRUNCATE, \
+         DROP and RENAME stop the direction",
+    ),
+    (
+        "channels.NAME.ddl_rows_max",
+        "100000",
+        "With `ddl = \"replicate\"`, a statement that would block writes to a table with more rows than this is \
+         [held](reference/ddl.md#large-tables). A one-way channel has no limit unless this key is set",
+    ),
+    (
+        "channels.NAME.migration_tables",
+        "[\"*.django_migrations\", \"*.schema_migrations\", \"*.migrations\", \"*.flyway_schema_history\", \
+         \"*.databasechangelog\", \"*.databasechangeloglock\", \"*.alembic_version\", \"*._prisma_migrations\"]",
+        "The tables in which a framework [records its migrations](reference/migrations.md#migration-tables). \
+         A write to one of them waits until all earlier changes of its direction are applied",
+    ),
+    (
+        "channels.NAME.stored_objects",
+        "false",
+        "Whether [views, triggers, stored routines and events](reference/stored-objects.md) are copied, replicated and \
+         compared too. It requires `ddl = \"replicate\"`",
+    ),
+    (
+        "channels.NAME.fuse.share",
+        "\"20%\"",
+        "The share of the table's rows that may be deleted within a minute",
+    ),
+    ("channels.NAME.fuse.rows", "10000", "The number of rows that may be deleted within a minute"),
+    (
+        "channels.NAME.delay",
+        "",
+        "For one-way channels only: applies each change this long after its commit, like a [delayed \
+         replica](reference/ddl.md#delayed-channels)",
+    ),
+    (
+        "channels.NAME.verify.load",
+        "\"3%\"",
+        "The share of the time during which the comparison keeps one connection busy at each instance",
+    ),
+    (
+        "channels.NAME.verify.every",
+        "\"7d\"",
+        "How often every table should be compared. If a pass takes longer, an alert fires",
+    ),
+    (
+        "channels.NAME.replica_lag_max",
+        "",
+        "Weft applies nothing while a replica listed in the target's `urls` lags by more than this",
+    ),
+    ("channels.NAME.limit.rows", "", "Rows per second"),
+    ("channels.NAME.limit.bytes", "", "Bytes of row events per second"),
+    ("channels.NAME.webhook.url", "", "The `http://` or `https://` URL of the program"),
+    (
+        "channels.NAME.webhook.ca",
+        "",
+        "A PEM file with the CA certificates that sign the program's certificate. The public CAs are trusted \
+         as well",
+    ),
+    ("channels.NAME.webhook.timeout", "\"2s\"", "The time limit for one attempt"),
+    ("channels.NAME.webhook.retries", "3", "The number of further attempts after the first has failed"),
+    ("channels.NAME.webhook.concurrency", "8", "The most requests that are in progress at the same time"),
+    (
+        "channels.NAME.webhook.fallback",
+        "\"last-write-wins\"",
+        "The rule that decides when all attempts have failed",
+    ),
+    (
+        "channels.NAME.transform[].table",
+        "",
+        "The table, as `schema.table` at the source. In a two-way channel, use its name at the first \
+         instance of `between`",
+    ),
+    ("channels.NAME.transform[].rename_table", "", "The table's name at the target"),
+    (
+        "channels.NAME.transform[].rename_columns",
+        "",
+        "Maps column names at the source to column names at the target",
+    ),
+    (
+        "channels.NAME.transform[].where",
+        "",
+        "Only rows that match this condition are replicated. For one-way channels only",
+    ),
+    (
+        "channels.NAME.transform[].mask",
+        "",
+        "Maps column names at the target to `sha256`, `redact` or `null`. `none` delivers a column unchanged \
+         although it is computed from a masked one. For one-way channels only",
+    ),
+    (
+        "channels.NAME.transform[].reviewed_at",
+        "",
+        "The SCN of the newest DDL statement that this transform takes into account. Masks and filters of other \
+         names no longer follow the data through statements up to it",
+    ),
+    (
+        "homes.NAME.channel",
+        "",
+        "A two-way channel that has the tables. The map also covers those that share them",
+    ),
+    ("homes.NAME.tables", "", "Maps each table, as `schema.table`, to the column that holds its key"),
+    ("homes.NAME.by", "", "How a key becomes a bucket. This and the next three keys cannot be changed later"),
+    ("homes.NAME.buckets", "", "For `modulo` and `crc32`: the number of buckets"),
+    ("homes.NAME.bounds", "", "For `range`: the first key of each bucket after bucket 0, in rising order"),
+    ("homes.NAME.values", "", "For `value`: the key of each bucket"),
+    (
+        "homes.NAME.initial",
+        "",
+        "Maps sites to their first buckets, such as `\"0-511\"`. It is used only once",
+    ),
+    (
+        "homes.NAME.drain",
+        "\"3s\"",
+        "How long routers have to react to a move before the old home closes a bucket",
+    ),
+    (
+        "feeds.NAME.from",
+        "",
+        "The instance whose changes the feed delivers. It does not have to be in a channel",
+    ),
+    (
+        "feeds.NAME.tables",
+        "",
+        "Table patterns, written as for a channel. The tables do not have to be in a channel",
+    ),
+    (
+        "feeds.NAME.to",
+        "",
+        "The sink that the feed sends its changes to. Programs can read the feed over HTTP with or without \
+         a sink",
+    ),
+    ("feeds.NAME.start", "\"now\"", "Where the sink starts. `\"copy\"` sends the existing rows first"),
+    ("feeds.NAME.transform[].table", "", "The table, as `schema.table` at the instance"),
+    ("feeds.NAME.transform[].rename_table", "", "The table's name in the feed"),
+    (
+        "feeds.NAME.transform[].rename_columns",
+        "",
+        "Maps column names at the instance to column names in the feed",
+    ),
+    ("feeds.NAME.transform[].where", "", "Only rows that match this condition are in the feed"),
+    (
+        "feeds.NAME.transform[].mask",
+        "",
+        "Maps column names in the feed to `sha256`, `redact` or `null`. `none` delivers a column unchanged \
+         although it is computed from a masked one",
+    ),
+    (
+        "feeds.NAME.transform[].reviewed_at",
+        "",
+        "The SCN of the newest DDL statement that this transform takes into account. Masks and filters of other \
+         names no longer follow the data through statements up to it",
+    ),
+    (
+        "sinks.NAME.url",
+        "",
+        "`kafka://HOST:PORT,…`, `amqp://USER@HOST/VHOST`, `redis://HOST` or `http://HOST/PATH`. For TLS, \
+         use `amqps`, `rediss` or `https`",
+    ),
+    (
+        "sinks.NAME.password_file",
+        "",
+        "A file with the password of the URL's user, or with a webhook's bearer token",
+    ),
+    (
+        "sinks.NAME.ca",
+        "",
+        "A PEM file with the CA certificates that sign the sink's certificate. By default, the public CAs \
+         are trusted",
+    ),
+    (
+        "sinks.NAME.exchange",
+        "",
+        "For RabbitMQ: the exchange that messages are published to. The default is `amq.topic`",
+    ),
+    (
+        "sinks.NAME.topic",
+        "",
+        "The topic, routing key or stream for a table's rows. It may contain `{instance}`, `{feed}`, \
+         `{schema}` and `{table}`. The default is `{instance}.{schema}.{table}`",
+    ),
+    (
+        "sinks.NAME.statements_topic",
+        "",
+        "The topic for DDL and TRUNCATE statements. By default they are not sent",
+    ),
+    (
+        "sinks.NAME.transactions_topic",
+        "",
+        "The topic for the `END` line of each transaction. By default these lines are not sent",
+    ),
+    (
+        "sinks.NAME.exactly_once",
+        "",
+        "For Kafka: commits the messages and the feed's position together in Kafka transactions",
+    ),
+    ("sinks.NAME.schema", "", "For Kafka: adds the schema that Kafka Connect expects to each message"),
 ];

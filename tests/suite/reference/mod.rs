@@ -154,11 +154,9 @@ fn a_default_that_is_written_out_changes_nothing() {
         // The same section without the key.
         let (beside, value) = match path {
             _ if path.contains(".webhook.") => ("channels.NAME.webhook.url", "\"http://127.0.0.1:9000/\""),
-            _ if path.starts_with("brokers.") => ("brokers.NAME.url", "\"nats://mq\""),
             _ if path.starts_with("homes.") => ("homes.NAME.by", "\"modulo\""),
             _ if path.starts_with("tracing.") => ("tracing.url", "\"http://127.0.0.1:4318\""),
             _ if path.starts_with("sinks.") || path.starts_with("feeds.") => ("feeds.NAME.to", "\"NAME\""),
-            _ if path.starts_with("apps.") => ("apps.NAME.limits", "{}"),
             _ if path.contains(".fuse.") => ("channels.NAME.fuse", "{}"),
             _ if path.contains(".verify.") => ("channels.NAME.verify", "{}"),
             _ if path.contains(".global.") => ("sites.NAME.instances.NAME.global.server_id", "7"),

@@ -104,11 +104,6 @@ pub const SECTIONS: &[(&str, &str)] = &[
         "Renames, filters or masks the rows of one table. See [Transforms](reference/transforms.md).",
     ),
     (
-        "brokers.NAME",
-        "A [message broker](reference/brokers.md) that carries all traffic between some sites. It requires \
-         `token_file`. Nodes read this section only at startup.",
-    ),
-    (
         "homes.NAME",
         "A home map gives each key one site where its rows are written. See [Home sites](reference/home-sites.md).",
     ),
@@ -125,35 +120,5 @@ pub const SECTIONS: &[(&str, &str)] = &[
     (
         "sinks.NAME",
         "A message broker or webhook that feeds send their changes to. See [Sinks](reference/sinks.md).",
-    ),
-    ("sinks.NAME.create_topics", "With this section, a Kafka sink creates the topics that are missing."),
-    (
-        "sinks.NAME.schema_registry",
-        "The schema registry of a Kafka sink with the [format `avro`](reference/formats.md#avro).",
-    ),
-    (
-        "gateway",
-        "The listener of the [sync gateway](reference/gateway.md), on each node that has a `gateway` address.",
-    ),
-    (
-        "gateway.tls",
-        "HTTPS and HTTP/2 for the `gateway` addresses. Without this section, they use plain HTTP.",
-    ),
-    (
-        "apps.NAME",
-        "An application whose browsers and apps read and write tables through the [sync gateway](reference/gateway.md).",
-    ),
-    (
-        "apps.NAME.tokens",
-        "The JSON Web Tokens that the application accepts. Only a public, read-only application may omit this section.",
-    ),
-    (
-        "apps.NAME.account",
-        "The database account under which the clients' writes run. It is required if a table has a `write` rule.",
-    ),
-    ("apps.NAME.limits", "What the application may use on each node."),
-    (
-        "apps.NAME.tables.NAME",
-        "One table of the application. The second `NAME` is the table with its schema, in quotes, such as `\"shop.todo\"`.",
     ),
 ];
