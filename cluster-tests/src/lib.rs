@@ -35,6 +35,8 @@ pub mod profile;
 pub mod proxy;
 #[cfg(feature = "servers")]
 pub mod servers;
+#[cfg(feature = "servers")]
+pub mod shards;
 pub mod sim;
 #[cfg(feature = "servers")]
 pub mod types;
