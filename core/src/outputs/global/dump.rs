@@ -23,6 +23,7 @@ use crate::common::byte_cursor::Malformed;
 use crate::common::catalog::system::is_shown;
 use crate::common::catalog::{Column, TableVersion};
 use crate::common::flavour::Flavour;
+use crate::common::gtid::GtidPosition;
 use crate::common::tables::{TableName, quote};
 use crate::outputs::archive::file::ArchivePosition;
 
@@ -30,9 +31,8 @@ use crate::outputs::archive::file::ArchivePosition;
 const STATEMENT_BYTES: usize = 512 << 10;
 /// The last line of a complete dump.
 pub const LAST_LINE: &str = "-- The dump is complete.\n";
-/// A dump that failed ends with this text and the reason. The first line is not SQL, so loading the dump fails too. The
-/// reason is a comment, because it can contain the names of tables.
-pub const FAILURE_PREFIX: &str = "THE DUMP IS INCOMPLETE;\n-- Reason: ";
+/// The last line of a dump that failed is this text and the reason. It is not SQL, so loading the dump fails too.
+pub const FAILURE_PREFIX: &str = "THE DUMP IS INCOMPLETE: ";
 
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum SqlDumpError {
@@ -232,14 +232,9 @@ impl SqlDump {
     }
 
     /// Returns the rest of the SQL, which gives the replica its position. A dump that ends early therefore sets none.
-    pub fn finish(mut self, file: &str, position: u64, gtids: &str) -> String {
+    pub fn finish(mut self, file: &str, position: u64, gtids: &GtidPosition) -> String {
         let set_position = match self.format.flavour {
-            // The other domains are kept. With `gtid_strict_mode`, the position must include what loading the dump has logged.
-            Flavour::MariaDb => format!(
-                "SET GLOBAL gtid_slave_pos = CONCAT('{gtids}', TRIM(TRAILING ',' FROM \
-                 REGEXP_REPLACE(CONCAT(',', @@gtid_current_pos), ',{}-[0-9]+-[0-9]+', '')));",
-                gtids.split('-').next().unwrap_or_default()
-            ),
+            Flavour::MariaDb => format!("SET GLOBAL gtid_slave_pos = '{gtids}';"),
             Flavour::MySql => format!("SET GLOBAL gtid_purged = '+{gtids}';"),
         };
         let rest = self.take();
