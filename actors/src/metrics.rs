@@ -163,6 +163,18 @@ declare! {
         "Peer connections that were rejected during the handshake, by reason: token, tls, silent.";
     LINK_PEERS = Gauge "weft_link_peers" []
         "Open connections from other nodes.";
+    BROKER_UP = Gauge "weft_broker_up" ["broker"]
+        "1 while this node is connected to the message broker through which it reaches other sites, otherwise 0.";
+    BROKER_SENT = Counter "weft_broker_sent_messages_total" ["broker"]
+        "Messages that this node sent to other nodes through the broker.";
+    BROKER_INVALID = Counter "weft_broker_invalid_messages_total" ["broker", "reason"]
+        "Messages from the broker that were discarded, by reason: corrupt, foreign (of another cluster or an \
+         unknown node), repeated.";
+    BROKER_LOST = Counter "weft_broker_lost_packets_total" ["broker"]
+        "Packets that the broker lost or delivered late, so that this node sent their contents again.";
+    BROKER_ROUND_TRIP = Gauge "weft_broker_round_trip_seconds" ["broker", "peer"]
+        "Smoothed time for a message through the broker to another node and back. NaN while there is no \
+         connection to that node.";
     GOSSIP_MEMBERS = Gauge "weft_gossip_members" ["state"]
         "Nodes of all sites that this node knows, including itself, by state: alive, dead.";
     GOSSIP_REFUSED = Counter "weft_gossip_refused_packets_total" ["reason"]
@@ -332,8 +344,9 @@ mod tests {
     #[test]
     fn names_follow_the_convention_and_are_unique() {
         let stages = [
-            "node", "binlog", "stamp", "ledger", "buffer", "link", "gossip", "site", "channel", "shard",
-            "referee", "trace", "verify", "repair", "copy", "feed", "archive", "admin", "home", "orphans",
+            "node", "binlog", "stamp", "ledger", "buffer", "link", "broker", "gossip", "site", "channel",
+            "shard", "referee", "trace", "verify", "repair", "copy", "feed", "archive", "admin", "home",
+            "orphans",
         ];
         let mut seen = HashSet::new();
         for metric in ALL {

@@ -6,15 +6,12 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use weft_core::common::stop::StopCode;
 
-pub mod app;
 pub mod archive;
 pub mod broker;
 pub mod feed;
 pub mod unverified;
 
-use app::AppStatus;
 use archive::ArchiveStatus;
-use broker::BrokerStatus;
 use feed::FeedStatus;
 use unverified::{DifferenceStatus, UnverifiedStatus};
 
@@ -37,9 +34,6 @@ pub struct StatusReport {
     pub feeds: Vec<FeedStatus>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub archives: Vec<ArchiveStatus>,
-    /// The applications of the sync gateway, once for each reachable node that serves them.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub apps: Vec<AppStatus>,
     /// Tables that may differ, until they have been found equal.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unverified: Vec<UnverifiedStatus>,
@@ -70,9 +64,6 @@ pub struct NodeStatus {
     /// The instances that this node serves for which no server has responded as the primary for several seconds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub databases_down: Vec<String>,
-    /// The message brokers through which the node reaches other sites.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub brokers: Vec<BrokerStatus>,
 }
 
 fn is_false(value: &bool) -> bool {
@@ -283,7 +274,6 @@ mod tests {
         let report = StatusReport {
             feeds: Vec::new(),
             archives: Vec::new(),
-            apps: Vec::new(),
             unverified: Vec::new(),
             differences: Vec::new(),
             cluster: "shop".to_owned(),
@@ -299,7 +289,6 @@ mod tests {
                 drained: false,
                 config: None,
                 databases_down: Vec::new(),
-                brokers: Vec::new(),
                 reason: None,
             }],
             sources: vec![SourceStatus {
