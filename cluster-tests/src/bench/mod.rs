@@ -5,13 +5,12 @@
 //! workload, so that each run starts from the same state. [`native`] and [`weft`] catch up with it, and
 //! [`comparison`] compares the two.
 //!
-//! [`binlog`], [`broker`], [`capture`], [`copy`], [`feed`], [`gateway`], [`two_ways`], [`foreign_keys`], [`latency_comparison`], [`scale`],
+//! [`binlog`], [`capture`], [`copy`], [`feed`], [`two_ways`], [`foreign_keys`], [`latency_comparison`], [`scale`],
 //! [`traffic`], [`global`] and [`distance`] measure Weft's other performance targets. [`report`] and [`plot`] print the
 //! results.
 
 pub mod backlog;
 pub mod binlog;
-pub mod broker;
 pub mod capture;
 pub mod comparison;
 pub mod copy;
@@ -19,7 +18,6 @@ pub mod distance;
 pub mod feed;
 pub mod figures;
 pub mod foreign_keys;
-pub mod gateway;
 pub mod global;
 pub mod latency;
 pub mod latency_comparison;
