@@ -79,7 +79,6 @@ impl CaptureDriver {
             fed: args.feeds.tables(),
             merges: args.merges.clone(),
             is_member: args.feeds.has_global(),
-            is_global: args.source.reader.is_global(),
             names: name_case(&args).await?,
             spill_bytes: args.spill_bytes,
             reading,
@@ -197,8 +196,6 @@ impl CaptureDriver {
             CaptureEffect::ReadSearch => {
                 let search = self.search.as_mut().expect("the engine opens a dump before it reads");
                 self.engine.searched(search.next().await?);
-                // The dump always has events ready, so a long search would hold up the node's other tasks.
-                tokio::task::yield_now().await;
             }
             CaptureEffect::CloseSearch => self.search = None,
         }

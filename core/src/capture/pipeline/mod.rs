@@ -17,6 +17,7 @@
 //! | `stamper`, `large` | assigning versions, in one pass or, for a large transaction, in two |
 //! | `prepared`, `xa_search` | prepared XA transactions, including those from before the dump began |
 //! | `server_gtids` | GTIDs from before the dump began that left no frame |
+//! | [`member`] | barriers and XA ids in the frames of a global binlog's members |
 //! | `binlog_filter` | detecting binlog filters that hide replicated tables |
 //! | `uncleared_stop` | when the error that stopped capture counts as fixed |
 
@@ -27,6 +28,7 @@ mod engine;
 mod error;
 pub mod inexact;
 mod large;
+pub mod member;
 mod prepared;
 mod schema;
 mod server_gtids;
