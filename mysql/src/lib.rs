@@ -5,11 +5,9 @@
 //! Sessions are opened by [`connect`](mod@connect), which sets every relevant session variable, so that no
 //! statement depends on a server's defaults.
 
-pub mod app_writes;
 pub mod apply;
 pub mod archive;
 pub mod auto_increment;
-pub mod barrier;
 pub mod binlog_end;
 pub mod binlog_filter;
 pub mod binlog_store;
@@ -25,7 +23,6 @@ mod endpoint;
 pub mod fence;
 pub mod foreign_keys;
 pub mod galera;
-pub mod global;
 pub mod grants;
 mod heartbeat;
 pub mod homes;
@@ -36,7 +33,6 @@ mod locate;
 pub mod member_tables;
 pub mod migrations;
 pub mod objects;
-mod parameters;
 pub mod probe;
 pub mod removed_channel;
 pub mod replicas;
