@@ -23,6 +23,7 @@ mod endpoint;
 pub mod fence;
 pub mod foreign_keys;
 pub mod galera;
+pub mod global;
 pub mod grants;
 mod heartbeat;
 pub mod homes;

@@ -7,9 +7,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use rustls::ServerConfig;
 use weft_mysql::connect::Endpoint;
+use weft_mysql::global::GlobalMembers;
 use weft_storage::archive::DiskArchive;
 use weft_storage::data::DataDir;
 
+use super::global_source;
 use crate::admin::AdminTls;
 use crate::config::{BinlogListener, ConfigError, Deployment, GlobalOptions, Instance, Node, ServerAccess};
 
@@ -46,6 +48,8 @@ pub struct ArchivePlan {
     /// For a global instance, the servers of all its members.
     pub endpoints: Vec<Endpoint>,
     pub global: Option<GlobalOptions>,
+    /// The members of a global instance, for those who read its tables.
+    pub members: Derived<Option<Arc<GlobalMembers>>>,
     pub listener: Option<BinlogListener>,
     pub directory: PathBuf,
     pub archive: Derived<Arc<DiskArchive>>,
@@ -85,12 +89,15 @@ pub fn plan_all(
             continue;
         };
         let (listener, tls) = listener(deployment, instance)?;
+        let members =
+            instance.global.as_ref().map(|global| global_source::members(deployment, &instance.name, global));
         let plan = ArchivePlan {
             instance: instance.name.clone(),
             node: node.id.clone(),
             keep_bytes: binlog.keep.0,
             endpoints: endpoints(deployment, instance)?,
             global: instance.global.clone(),
+            members: Derived(members.transpose()?),
             listener,
             directory: data.archive(&instance.name),
             archive: Derived(archive),
