@@ -60,8 +60,6 @@ pub struct Subquery {
     pub table: TableName,
     pub column: String,
     pub condition: Expr<Operand>,
-    /// An odd number of `NOT`s apply to it, so its rows take access away.
-    pub is_negated: bool,
 }
 
 impl Expr {
@@ -88,7 +86,7 @@ pub fn parse(text: &str, dialect: ConditionDialect) -> Result<Expr<Operand>, Par
     }
     let (tokens, end) = (tokens(text, dialect)?, text.chars().count() + 1);
     let allows_subquery = dialect == ConditionDialect::Gateway;
-    let mut parser = Parser { tokens, next: 0, end, depth: 0, allows_subquery, is_negated: false };
+    let mut parser = Parser { tokens, next: 0, end, depth: 0, allows_subquery };
     let expr = parser.any()?;
     match parser.peek() {
         None => Ok(expr),
@@ -104,7 +102,7 @@ impl<V> Expr<V> {
     /// The first error of `replace`.
     pub fn substitute<W, E>(
         &self,
-        replace: &mut impl FnMut(&str, &V) -> Result<Vec<W>, E>,
+        replace: &mut dyn FnMut(&str, &V) -> Result<Vec<W>, E>,
     ) -> Result<Expr<W>, E> {
         Ok(match self {
             Expr::All(list) => {
@@ -158,7 +156,6 @@ struct Parser {
     end: usize,
     depth: usize,
     allows_subquery: bool,
-    is_negated: bool,
 }
 
 impl Parser {
@@ -207,10 +204,7 @@ impl Parser {
             return Err(self.wrong(&format!("it is nested more than {DEPTH_MAX} levels deep")));
         }
         let expr = if self.take_word("NOT") {
-            self.is_negated ^= true;
-            let inner = self.not()?;
-            self.is_negated ^= true;
-            Expr::Not(Box::new(inner))
+            Expr::Not(Box::new(self.not()?))
         } else if self.peek() == Some(&ConditionToken::Open) {
             self.next += 1;
             let inner = self.any()?;
@@ -237,7 +231,7 @@ impl Parser {
         }
         let not = self.take_word("NOT");
         if self.take_word("IN") {
-            return Ok(negated(not, Expr::In(column, self.list(not)?)));
+            return Ok(negated(not, Expr::In(column, self.list()?)));
         }
         if not {
             return Err(self.wrong("IN is missing"));
@@ -284,7 +278,7 @@ impl Parser {
     }
 
     /// Reads what follows `SELECT`, including the closing parenthesis.
-    fn subquery(&mut self, is_negated: bool) -> Result<Subquery, ParseError> {
+    fn subquery(&mut self) -> Result<Subquery, ParseError> {
         let column = self.column()?;
         self.expect_word("FROM")?;
         let schema = self.column()?;
@@ -295,17 +289,17 @@ impl Parser {
         let condition = self.any()?;
         self.allows_subquery = true;
         self.expect(&ConditionToken::Close)?;
-        Ok(Subquery { table, column, condition, is_negated })
+        Ok(Subquery { table, column, condition })
     }
 
-    fn list(&mut self, not: bool) -> Result<Vec<Operand>, ParseError> {
+    fn list(&mut self) -> Result<Vec<Operand>, ParseError> {
         if let Some(ConditionToken::Variable(path)) = self.peek().cloned() {
             self.next += 1;
             return Ok(vec![Operand::List(path)]);
         }
         self.expect(&ConditionToken::Open)?;
         if self.allows_subquery && self.take_word("SELECT") {
-            return Ok(vec![Operand::Subquery(Box::new(self.subquery(self.is_negated != not)?))]);
+            return Ok(vec![Operand::Subquery(Box::new(self.subquery()?))]);
         }
         let mut list = vec![self.literal()?];
         while self.peek() == Some(&ConditionToken::Comma) {
