@@ -1,7 +1,6 @@
 //! The table of all HTTP routes, each with its required role, its handler and its description for the OpenAPI
 //! document.
 
-mod globals;
 mod homes;
 mod insights;
 mod openapi;
@@ -141,7 +140,6 @@ pub fn routes() -> Vec<ApiRoute> {
         of_feeds(),
         of_binlogs(),
         waits::routes(),
-        globals::routes(),
     ];
     all.into_iter().flatten().collect()
 }
@@ -342,7 +340,7 @@ fn of_feeds() -> Vec<ApiRoute> {
             ("wait", "End the response when all available changes have been sent, or when none has arrived within this \
                       time, such as 5s."),
             ("failover", "With true, accept a position from a feed of the same tables at another site. Changes may then repeat."),
-            ("format", "The format of rows and statements: `debezium` (the default), `debezium-typed`, `canal` or `maxwell`."),
+            ("format", "The format of rows and statements: `debezium` (the default), `canal` or `maxwell`."),
         ])
         .giving(BodyShape::text("application/x-ndjson")),
         get("/v1/feeds/{name}/tables", Reader, || web::to(feeds::tables), "List a feed's tables that have had changes")
@@ -387,8 +385,12 @@ fn of_binlogs() -> Vec<ApiRoute> {
             "A time in UTC. Return this and the following files as one binlog that ends before it.",
         )])
         .giving(BodyShape::text("application/octet-stream")),
-        get("/v1/instances/{name}/dump", Admin, || web::to(binlogs::dump), "Dump a global instance as SQL")
-            .giving(BodyShape::text("application/sql")),
+        post(
+            "/v1/instances/{name}/skip",
+            Operator,
+            || web::to(instances::skip),
+            "Resume an instance after lost transactions, if no channel reads it",
+        ),
     ]
 }
 

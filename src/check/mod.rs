@@ -14,6 +14,7 @@ mod homes;
 pub mod hosting;
 mod name_index;
 pub mod probes;
+mod sinks;
 mod sites;
 mod starts;
 mod switchover;
@@ -73,7 +74,7 @@ pub async fn run(deployment: &Deployment, site: Option<&str>) -> Result<Vec<Find
     Ok(examine(deployment, site).await?.0)
 }
 
-/// The same, and also what `weft switchover` would need.
+/// The same, and also tries the sinks and reports what `weft switchover` would need.
 ///
 /// # Errors
 /// As for [`run`].
@@ -83,6 +84,7 @@ pub async fn run_with_advice(
 ) -> Result<Vec<Finding>, ConfigError> {
     let (mut findings, facts) = examine(deployment, site).await?;
     findings.extend(facts.values().filter_map(|read| switchover::privileges(deployment, read)));
+    findings.extend(sinks::look(deployment, site, &facts).await);
     Ok(findings)
 }
 

@@ -25,7 +25,7 @@ use super::alerts::AlertOptions;
 use super::channel::{Channel, Direction};
 use super::collector::{Collector, Tracing};
 use super::error::{ConfigError, ConfigProblem, known};
-use super::feed::{Feed, Sink};
+use super::feed::Feed;
 use super::filter_index::FilterIndex;
 use super::home::HomeOptions;
 use super::instance::Instance;
@@ -34,6 +34,7 @@ use super::node::{Node, NodeDefaults};
 use super::overlap::shared_glob;
 use super::raw::RawDeployment;
 use super::security::{AdminTlsFiles, Security, SecurityFiles};
+use super::sink::Sink;
 use super::template::{Secret, process_environment};
 
 /// Longest name of a cluster, site, instance, node or channel in bytes.

@@ -6,6 +6,7 @@ pub mod global;
 pub mod home;
 mod reader;
 pub(super) mod retired;
+pub mod sink;
 pub mod verify;
 
 use std::collections::BTreeMap;
@@ -41,7 +42,7 @@ pub struct RawDeployment {
     #[serde(default)]
     pub feeds: BTreeMap<String, RawFeed>,
     #[serde(default)]
-    pub sinks: BTreeMap<String, RawSink>,
+    pub sinks: BTreeMap<String, sink::RawSink>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -330,27 +331,6 @@ pub struct RawFeed {
 pub enum RawFeedStart {
     Now,
     Copy,
-}
-
-/// `Debug` is not derived, because the URL may contain a password.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct RawSink {
-    pub url: String,
-    pub password_file: Option<String>,
-    pub ca: Option<String>,
-    pub exchange: Option<String>,
-    pub topic: Option<String>,
-    pub statements_topic: Option<String>,
-    pub transactions_topic: Option<String>,
-    pub exactly_once: Option<bool>,
-    pub schema: Option<bool>,
-}
-
-impl fmt::Debug for RawSink {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RawSink").finish_non_exhaustive()
-    }
 }
 
 /// How often the heartbeat row is written.

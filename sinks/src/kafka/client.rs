@@ -40,7 +40,6 @@ pub(super) struct KafkaSettings {
     pub timeout: Duration,
     pub epoch: u64,
     pub exactly_once: bool,
-    pub uses_tls: bool,
     pub create_topics: Option<TopicLayout>,
     /// All owners of the feed use the same id, so that each fences the previous one.
     pub transactional_id: String,
@@ -72,7 +71,6 @@ impl KafkaSettings {
             timeout,
             epoch,
             exactly_once: options.exactly_once,
-            uses_tls: url.tls,
             create_topics: options.create_topics,
             transactional_id,
             positions_topic: format!("weft.positions.{}", options.feed),
@@ -306,8 +304,6 @@ impl ClientContext for Listener {
             Some(Code::AllBrokersDown) => reports.all_brokers_down = true,
             Some(Code::Authentication) => reports.login_refused = Some(reason.to_owned()),
             Some(Code::SSL) => reports.tls_failed = Some(reason.to_owned()),
-            // In TLS 1.3, a rejected client certificate is reported as a broken connection.
-            _ if reason.contains("SSL alert") => reports.tls_failed = Some(reason.to_owned()),
             _ => reports.trouble = Some(reason.to_owned()),
         }
     }

@@ -67,6 +67,12 @@ pub const KEYS: &[(&str, &str, &str)] = &[
         "A PEM file with CA certificates for the receivers, trusted in addition to the public CAs",
     ),
     (
+        "alerts.proxy",
+        "",
+        "An HTTP proxy for the webhook and the heartbeat, as `http://HOST:PORT` or \
+         `http://USER:PASSWORD@HOST:PORT`",
+    ),
+    (
         "alerts.email.relay",
         "",
         "The mail relay: `smtp://host:25`, `smtp+starttls://host:587` or `smtps://host:465`",
@@ -472,8 +478,8 @@ pub const KEYS: &[(&str, &str, &str)] = &[
     (
         "sinks.NAME.url",
         "",
-        "`kafka://HOST:PORT,…`, `amqp://USER@HOST/VHOST`, `redis://HOST` or `http://HOST/PATH`. For TLS, \
-         use `amqps`, `rediss` or `https`",
+        "`kafka://HOST:PORT,…`, `amqp://USER@HOST/VHOST`, `redis://HOST`, `redis+sentinel://HOST,…/NAME` \
+         or `http://HOST/PATH`. For TLS, use `kafkas`, `amqps`, `rediss`, `rediss+sentinel` or `https`",
     ),
     (
         "sinks.NAME.password_file",
@@ -483,8 +489,49 @@ pub const KEYS: &[(&str, &str, &str)] = &[
     (
         "sinks.NAME.ca",
         "",
-        "A PEM file with the CA certificates that sign the sink's certificate. By default, the public CAs \
-         are trusted",
+        "A PEM file with the CA certificates that sign the sink's certificate, or with that certificate \
+         itself. The public CAs and those of the system are trusted too",
+    ),
+    ("sinks.NAME.cert", "", "A PEM file with a client certificate"),
+    ("sinks.NAME.key", "", "A PEM file with the private key of `cert`, without a passphrase"),
+    ("sinks.NAME.allow_plaintext", "false", "Allows a password to be sent to another machine without TLS"),
+    (
+        "sinks.NAME.proxy",
+        "",
+        "An HTTP proxy, as `http://HOST:PORT` or `http://USER:PASSWORD@HOST:PORT`. For Kafka, it applies \
+         only to the schema registry",
+    ),
+    (
+        "sinks.NAME.format",
+        "\"debezium\"",
+        "The [format](reference/formats.md) of the messages. Only Kafka can have `avro`",
+    ),
+    ("sinks.NAME.sasl", "", "For Kafka: how the URL's user logs in. The default is `plain`"),
+    (
+        "sinks.NAME.create_topics.partitions",
+        "",
+        "The number of partitions of a new topic. By default, the broker decides",
+    ),
+    (
+        "sinks.NAME.create_topics.replication_factor",
+        "",
+        "The number of replicas of a new topic. By default, the broker decides",
+    ),
+    ("sinks.NAME.schema_registry.url", "", "`https://HOST:PORT` or `https://USER@HOST:PORT`"),
+    (
+        "sinks.NAME.schema_registry.password_file",
+        "",
+        "A file with the password of the URL's user, or with a bearer token",
+    ),
+    (
+        "sinks.NAME.headers",
+        "",
+        "For a webhook: more HTTP headers, by name. Their values may contain variables",
+    ),
+    (
+        "sinks.NAME.secret_file",
+        "",
+        "For a webhook: a file with the secret that [signs its requests](reference/sinks.md#signatures)",
     ),
     (
         "sinks.NAME.exchange",

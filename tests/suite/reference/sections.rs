@@ -121,4 +121,9 @@ pub const SECTIONS: &[(&str, &str)] = &[
         "sinks.NAME",
         "A message broker or webhook that feeds send their changes to. See [Sinks](reference/sinks.md).",
     ),
+    ("sinks.NAME.create_topics", "With this section, a Kafka sink creates the topics that are missing."),
+    (
+        "sinks.NAME.schema_registry",
+        "The schema registry of a Kafka sink with the [format `avro`](reference/formats.md#avro).",
+    ),
 ];
