@@ -19,10 +19,10 @@ const CANDIDATES_MAX: usize = 20 * RESPONSE_CHANGES_MAX;
 /// Changes are numbered from 1 in the order of their commits. The index has only the newest change of each key, and each
 /// change links to the previous one of that key. Filing and evicting a change therefore allocate nothing.
 #[derive(Debug)]
-pub(super) struct RecentChanges {
+pub(super) struct TableWindow {
     /// The table's definition at all positions from the floor on, if it is known.
     pub layout: Option<Arc<TableLayout>>,
-    /// The signature of the layout and of all changes.
+    /// The [signature](super::layout::signature) of the layout and of all changes.
     pub signature: Option<u64>,
     /// Increases with every reset.
     pub generation: u64,
@@ -49,10 +49,10 @@ pub(super) fn change_bytes(change: &WindowChange) -> usize {
     size_of::<FiledChange>() + 32 + rows
 }
 
-impl RecentChanges {
-    pub fn new(floor: Scn, floor_reason: ResetReason, generation: u64) -> RecentChanges {
+impl TableWindow {
+    pub fn new(floor: Scn, floor_reason: ResetReason, generation: u64) -> TableWindow {
         let (changes, newest) = (VecDeque::new(), HashMap::new());
-        RecentChanges {
+        TableWindow {
             layout: None,
             signature: None,
             generation,
@@ -67,7 +67,7 @@ impl RecentChanges {
 
     /// Forgets the layout and all changes.
     pub fn reset(&mut self, floor: Scn, reason: ResetReason) {
-        *self = RecentChanges::new(floor, reason, self.generation + 1);
+        *self = TableWindow::new(floor, reason, self.generation + 1);
     }
 
     pub fn push(&mut self, change: WindowChange, keys: &IndexKeys) {
