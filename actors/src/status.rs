@@ -6,11 +6,13 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use weft_core::common::stop::StopCode;
 
+pub mod app;
 pub mod archive;
 pub mod broker;
 pub mod feed;
 pub mod unverified;
 
+use app::AppStatus;
 use archive::ArchiveStatus;
 use feed::FeedStatus;
 use unverified::{DifferenceStatus, UnverifiedStatus};
@@ -34,6 +36,9 @@ pub struct StatusReport {
     pub feeds: Vec<FeedStatus>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub archives: Vec<ArchiveStatus>,
+    /// The applications of the sync gateway, once for each reachable node that serves them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub apps: Vec<AppStatus>,
     /// Tables that may differ, until they have been found equal.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unverified: Vec<UnverifiedStatus>,
@@ -274,6 +279,7 @@ mod tests {
         let report = StatusReport {
             feeds: Vec::new(),
             archives: Vec::new(),
+            apps: Vec::new(),
             unverified: Vec::new(),
             differences: Vec::new(),
             cluster: "shop".to_owned(),

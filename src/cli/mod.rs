@@ -15,10 +15,8 @@ mod completions;
 mod conflicts;
 mod copy;
 mod drain;
-mod dump;
 mod export;
 mod feed;
-mod global;
 mod held;
 mod home;
 mod instance;
@@ -113,17 +111,9 @@ fn run(command: Command) -> Result<u8, Failure> {
                 done.map_err(|error| Failure::Failed(error.to_string()))?;
                 shown.map(|()| 0)
             }
-            Command::Demo(args) if args.web => weft_demo::web::serve(args.dir)
-                .await
-                .map(|()| 0)
-                .map_err(|error| Failure::Failed(error.to_string())),
             Command::Demo(args) => {
                 let options = DemoOptions { write_for: args.duration, directory: args.dir };
-                let identical = if args.shards {
-                    weft_demo::run_shards(&options).await
-                } else {
-                    weft_demo::run(&options).await
-                };
+                let identical = weft_demo::run(&options).await;
                 identical.map(|same| u8::from(!same)).map_err(|error| Failure::Failed(error.to_string()))
             }
         }

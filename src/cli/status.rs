@@ -1,7 +1,6 @@
 //! Implements `weft status`, which fetches a node's status report and prints it as tables. Other commands
 //! reuse its tables of nodes, sources and channels.
 
-use weft_actors::status::broker::BrokerStatus;
 use weft_actors::status::{
     ChannelState, ChannelStatus, NodeStatus, SourceStatus, StatusReport, VerifyStatus,
 };
@@ -67,9 +66,6 @@ fn render(report: &StatusReport) -> Lines {
     if !report.archives.is_empty() {
         out.gap();
         super::binlog::archives(&mut out, &report.archives);
-    }
-    for archive in &report.archives {
-        archive.global.iter().for_each(|merger| super::global::status(&mut out, &archive.instance, merger));
     }
     if !report.apps.is_empty() {
         out.gap();
@@ -144,26 +140,12 @@ pub(super) fn nodes(out: &mut Lines, nodes: &[NodeStatus]) {
     };
     out.gap();
     out.table(&["NODE", "SITE", "ALIVE", "LEADER"], nodes.iter().map(row));
-    let mut brokers = Vec::new();
-    for node in nodes {
-        let row = |one: &BrokerStatus| vec![one.name.clone(), node.id.clone(), one.state.as_str().to_owned()];
-        brokers.extend(node.brokers.iter().map(row));
-    }
-    if !brokers.is_empty() {
-        out.gap();
-        out.table(&["BROKER", "NODE", "STATE"], brokers.into_iter());
-    }
 }
 
 pub(super) fn reasons_of_nodes(out: &mut Lines, nodes: &[NodeStatus]) {
     for node in nodes {
         if let Some(reason) = &node.reason {
             out.add(format!("{}: {reason}", node.id));
-        }
-        for broker in &node.brokers {
-            if let Some(reason) = &broker.reason {
-                out.add(format!("{}: broker {}: {reason}", node.id, broker.name));
-            }
         }
     }
     for node in nodes.iter().filter(|node| node.drained) {

@@ -119,6 +119,7 @@ impl AdminState for FakeNode {
         StatusReport {
             feeds: vec![FakeFeeds::status()],
             archives: vec![FakeBinlogs::status()],
+            apps: Vec::new(),
             unverified: Vec::new(),
             differences: Vec::new(),
             cluster: "shop".to_owned(),

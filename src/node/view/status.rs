@@ -127,6 +127,7 @@ impl NodeState {
             channels: channels.collect(),
             feeds: self.feeds.status(&runtime),
             archives: self.archives.status(),
+            apps: Vec::new(),
             unverified: marks().flat_map(InstanceMarks::unverified).collect(),
             differences: marks().flat_map(InstanceMarks::differences).collect(),
         }
@@ -272,6 +273,7 @@ impl AdminState for NodeState {
                     report.unverified.extend(theirs.unverified.iter().cloned());
                     report.differences.extend(theirs.differences.iter().cloned());
                     report.archives.extend(theirs.archives.iter().cloned());
+                    report.apps.extend(theirs.apps.iter().cloned());
                     for feed in &mut report.feeds {
                         let told = theirs.feeds.iter().find(|told| told.name == feed.name);
                         told.into_iter().for_each(|told| feed.join(told.clone()));

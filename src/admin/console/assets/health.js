@@ -4,8 +4,6 @@ import { duration, many, sentence, some } from "./format.js";
 
 /** A direction, sink or reader with more lag than this, in milliseconds, gets a warning. */
 const LAG_MAX_MS = 30_000;
-/** A global binlog that has waited for this many seconds is stalled. */
-const STALLED_AFTER_S = 10;
 
 export const isHeard = (report, direction) => report.nodes.some((node) => node.id === direction.node && node.alive);
 
@@ -26,9 +24,6 @@ export function troubleOf(report, instance) {
   return { state: "is unavailable", reason, code };
 }
 
-/** The state of a global instance's log, if a reachable node merges it. */
-export const mergerOf = (report, instance) => (report.archives ?? []).filter((one) => one.instance === instance && one.global).map((one) => one.global).sort((a, b) => b.term - a.term)[0];
-
 /** The directions of a channel, those that start at this site first. */
 export function directionsOf(report, name) {
   const isOurs = (one) => one.from.startsWith(`${report.site}.`);
@@ -46,7 +41,7 @@ export function sites(report) {
   names.sort((a, b) => (b === report.site) - (a === report.site) || a.localeCompare(b));
   return names.map((name) => {
     const nodes = report.nodes.filter((node) => node.site === name).sort((a, b) => a.id.localeCompare(b.id));
-    const instances = [...new Set([...report.sources.map((one) => one.instance), ...(report.archives ?? []).map((one) => one.instance), ...report.channels.flatMap((one) => [one.from, one.to])])];
+    const instances = [...new Set([...report.sources.map((one) => one.instance), ...report.channels.flatMap((one) => [one.from, one.to])])];
     return {
       name,
       nodes,
@@ -57,14 +52,10 @@ export function sites(report) {
   });
 }
 
-/** The message brokers to which a node is not connected. */
-export const lostBrokers = (node) => (node.brokers ?? []).filter((one) => one.state !== "connected");
-
 /** The icon and the word for the state of a node. */
 export function nodeState(node) {
   if (!node.alive) return ["stopped", "unreachable"];
   if (node.reason) return ["bad", "not working"];
-  if (lostBrokers(node).length > 0) return ["bad", "no broker"];
   return node.drained ? ["paused", "drained"] : ["good", "healthy"];
 }
 
@@ -92,7 +83,6 @@ export function findings(report, copies = []) {
   const found = [
     sites(report).flatMap((site) => site.instances).map(ofInstance),
     [...new Set(report.channels.map((one) => one.name))].flatMap((channel) => dataFindings(report, channel)),
-    sites(report).flatMap((site) => site.instances).flatMap((instance) => ofGlobal(report, instance)),
     copies.map(ofCopy),
     report.channels.filter((one) => !away.includes(one.to)).map((one) => ofDirection(report, one, away, copies)),
     report.channels.map(({ name, verify }) => verify?.load_needed && finding("note", `Continuous comparison of ${name} is behind schedule`, `To finish in time, set verify.load = "${verify.load_needed}%".`, pageOf("channel", name))),
@@ -117,14 +107,6 @@ export function dataFindings(report, channel) {
     different.length > 0 && finding("bad", `The sites of ${channel} differ in ${some(names(different))}`, `${some([...new Set(different.map(detail))])}. Compare the channel to see and repair the rows.`, link, names(different).length),
     unverified.length > 0 && finding("warn", `Unverified in ${channel}: ${some(names(unverified))}`, `${reasons.join(" ")} The sites may differ until a comparison finds them equal.`, link, names(unverified).length),
   ].filter(Boolean);
-}
-
-function ofGlobal(report, instance) {
-  const { wait, unfinished = [] } = mergerOf(report, instance) ?? {};
-  const link = pageOf("instance", instance);
-  const ofChange = ({ table, what, is_omitted: isOmitted }) =>
-    isOmitted ? finding("bad", `${instance} leaves out the rows of ${table}`, "Its shards have different definitions.", link) : finding("note", `A schema change of ${table} has not reached all shards of ${instance}`, what, link);
-  return [wait && wait.since_s >= STALLED_AFTER_S && explained("bad", `The global binlog ${instance} is stalled`, wait, link), ...unfinished.map(ofChange)];
 }
 
 /** A copy that cannot finish without an operator. */
@@ -186,8 +168,6 @@ function ofSite(site) {
     const link = pageOf("node", node.id);
     if (!node.alive) return finding("warn", `Node ${node.id} is unreachable`, site.leader && `The other nodes of site ${site.name} take over its work.`, link);
     if (node.reason) return finding("bad", `Node ${node.id} is not working`, node.reason, link);
-    const lost = lostBrokers(node)[0];
-    if (lost) return finding("bad", `Node ${node.id} cannot use the message broker ${lost.name}`, lost.reason, link);
     return node.drained && finding("note", `Node ${node.id} is drained`, "The node serves no database until you return it to service.", link);
   };
   return [...site.nodes.map(ofNode), site.nodes.length > 0 && !site.leader && finding("bad", `Site ${site.name} has no leader`, "A majority of its nodes must be running and able to reach each other.")];
