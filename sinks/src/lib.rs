@@ -16,8 +16,10 @@
 //! | `rabbitmq/` | Persistent messages with publisher confirms. |
 //! | `webhook` | One POST request for each batch. |
 //! | `redis/` | One script for each batch, which appends to streams and stores the progress. |
+//! | `brokers/` | RabbitMQ, NATS and Amazon SQS as the link between sites. |
 //! | `testing/` | Brokers for tests, behind the feature of that name. |
 
+pub mod brokers;
 mod error;
 mod http;
 #[cfg(feature = "kafka")]

@@ -5,7 +5,7 @@
 //! therefore costs one message per attempt, and a queue that is bound in the middle of a batch does not get
 //! later changes before earlier ones.
 
-mod reactor;
+pub(crate) mod reactor;
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::pin::pin;
@@ -33,11 +33,11 @@ const BLOCK_NOTICED_WITHIN: Duration = Duration::from_secs(1);
 /// The size limit of a name or an id. This and the numbers below are from AMQP 0-9-1.
 const SHORT_STRING_BYTES_MAX: usize = 255;
 const PERSISTENT: u8 = 2;
-const REPLY_SUCCESS: u16 = 200;
-const ACCESS_REFUSED: u16 = 403;
+pub(crate) const REPLY_SUCCESS: u16 = 200;
+pub(crate) const ACCESS_REFUSED: u16 = 403;
 const NOT_FOUND: u16 = 404;
-const PRECONDITION_FAILED: u16 = 406;
-const NOT_ALLOWED: u16 = 530;
+pub(crate) const PRECONDITION_FAILED: u16 = 406;
+pub(crate) const NOT_ALLOWED: u16 = 530;
 
 pub(crate) struct RabbitMqPublisher {
     exchange: Exchange,
@@ -90,16 +90,21 @@ struct Exchange {
     name: String,
 }
 
+/// Parts that the URL omits have RabbitMQ's defaults: the user guest and the virtual host /.
+pub(crate) fn login_of(url: &SinkUrl) -> AMQPUri {
+    let mut login = AMQPUri::default();
+    let user = &mut login.authority.userinfo;
+    user.username = url.user.clone().unwrap_or(user.username.clone());
+    user.password = url.password.clone().unwrap_or(user.password.clone());
+    if !url.path.is_empty() {
+        login.vhost.clone_from(&url.path);
+    }
+    login
+}
+
 impl RabbitMqPublisher {
     pub async fn connect(url: &SinkUrl, options: &SinkOptions, timeout: Duration) -> Result<Self, SinkError> {
-        // Parts that the URL omits have RabbitMQ's defaults: the user guest and the virtual host /.
-        let mut login = AMQPUri::default();
-        let user = &mut login.authority.userinfo;
-        user.username = url.user.clone().unwrap_or(user.username.clone());
-        user.password = url.password.clone().unwrap_or(user.password.clone());
-        if !url.path.is_empty() {
-            login.vhost.clone_from(&url.path);
-        }
+        let login = login_of(url);
         let broker = Broker::at(url);
         if options.exchange.len().max(login.vhost.len()) > SHORT_STRING_BYTES_MAX {
             return Err(broker.stopped(
