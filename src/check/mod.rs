@@ -10,6 +10,7 @@ mod copies;
 pub mod facts;
 mod finding;
 mod gather;
+mod globals;
 mod homes;
 pub mod hosting;
 mod name_index;
@@ -32,9 +33,10 @@ use weft_core::common::tables::TableFilter;
 
 pub use copies::{CheckedSites, DirectSites, PlanRequest};
 pub use finding::{Finding, Level};
+pub use globals::rerouted;
 pub use starts::{refuse_captured_start, refuse_ran_before, started_channels};
 
-use crate::config::{Channel, ConfigError, Deployment, Direction, Instance, ServerAccess};
+use crate::config::{Channel, ConfigError, Deployment, Direction, GlobalOptions, Instance, ServerAccess};
 use facts::InstanceFacts;
 use probes::{CheckedDirection, CheckedInstance};
 
@@ -176,6 +178,7 @@ fn probe(deployment: &Deployment, facts: &BTreeMap<String, InstanceFacts>) -> Ve
     findings.extend(probes::auto_increment(deployment, facts));
     findings.extend(uncompared::look(deployment, facts));
     findings.extend(homes::look(deployment, facts));
+    findings.extend(globals::look(deployment, facts));
     let ways = BTreeSet::from_iter(deployment.directions().map(|(_, way)| (&way.from, &way.to)));
     for (channel, direction) in deployment.directions() {
         findings.extend(link(&ways, channel, direction, facts).iter().flat_map(probes::link));
@@ -197,8 +200,8 @@ fn probe(deployment: &Deployment, facts: &BTreeMap<String, InstanceFacts>) -> Ve
 /// The deployment has no such instance.
 pub async fn fatal(deployment: &Deployment, instance: &str) -> Result<Vec<Finding>, ConfigError> {
     let instance = &deployment.instances[instance];
-    if instance.global.is_some() {
-        return Ok(Vec::new());
+    if let Some(global) = &instance.global {
+        return fatal_of_global(deployment, global).await;
     }
     let gathered = gather_all(deployment, instance, &instance.servers()?).await?;
     // If the primary was made read-only, the node must still deliver the rest of its binlog.
@@ -210,6 +213,23 @@ pub async fn fatal(deployment: &Deployment, instance: &str) -> Result<Vec<Findin
         let stays = finding.level == Level::Error && finding.code != "unreachable";
         stays && !(was_primary && finding.code == "read-only") && !TOLERABLE.contains(&finding.code)
     });
+    Ok(findings)
+}
+
+async fn fatal_of_global(
+    deployment: &Deployment,
+    global: &GlobalOptions,
+) -> Result<Vec<Finding>, ConfigError> {
+    let members = Vec::from_iter(global.members.iter().map(|member| &deployment.instances[member]));
+    let servers = members.iter().map(|member| member.servers()).collect::<Result<Vec<_>, _>>()?;
+    let mut gathering = Vec::new();
+    for (member, servers) in members.iter().zip(&servers) {
+        gathering.push(gather_all(deployment, member, servers));
+    }
+    let primaries = try_join_all(gathering).await?.into_iter().filter_map(|gathered| gathered.primary);
+    let mut findings =
+        globals::look(deployment, &primaries.map(|facts| (facts.instance.clone(), facts)).collect());
+    findings.retain(|finding| globals::FATAL.contains(&finding.code));
     Ok(findings)
 }
 
@@ -258,13 +278,15 @@ async fn gather_all(
     Ok(gathered)
 }
 
-/// The table filters of the channels and feeds that touch the instance.
+/// The table filters of the channels, feeds and global instances that touch the instance.
 fn filters_of(deployment: &Deployment, instance: &str) -> Vec<TableFilter> {
     let touches = |channel: &&Channel| {
         channel.directions.iter().any(|direction| direction.from == instance || direction.to == instance)
     };
     let of_channels = deployment.channels.values().filter(touches).map(|channel| channel.tables_at(instance));
-    of_channels.chain(deployment.feeds_from(instance).map(|feed| feed.tables.clone())).collect()
+    let globals = deployment.globals().filter(|(_, global)| global.has_member(instance));
+    let of_feeds = deployment.feeds_from(instance).map(|feed| feed.tables.clone());
+    of_channels.chain(of_feeds).chain(globals.map(|(_, global)| global.routes.tables.clone())).collect()
 }
 
 fn of_instance(deployment: &Deployment, instance: &Instance, facts: &InstanceFacts) -> Vec<Finding> {

@@ -289,6 +289,7 @@ impl TryFrom<(&Path, &RawDeployment)> for Deployment {
             deployment.add_channel(Channel::check(name, raw_channel)?)?;
         }
         deployment.check_globals()?;
+        deployment.limit_channels_from_globals(raw)?;
         deployment.add_feeds(raw)?;
         deployment.groups = deciders::groups(&deployment);
         check_one_way_into_two_way(&deployment)?;

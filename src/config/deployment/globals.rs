@@ -8,6 +8,7 @@ use crate::config::error::{ConfigProblem, known};
 use crate::config::global::GlobalOptions;
 use crate::config::instance::Instance;
 use crate::config::overlap::may_share;
+use crate::config::raw::RawDeployment;
 
 impl Deployment {
     /// The options of the instance (full name), if it is a global instance.
@@ -48,6 +49,45 @@ impl Deployment {
             what: format!("writing to the global instance {}, which has no tables of its own", into.to),
             fix: format!("use {} only as the source of a one-way channel", into.to),
         })
+    }
+
+    /// Turns off what needs a database server at the source of a channel, and refuses it if the file asks for it.
+    pub(super) fn limit_channels_from_globals(&mut self, raw: &RawDeployment) -> Result<(), ConfigProblem> {
+        let instances = &self.instances;
+        let reads_global = |channel: &&mut Channel| instances[&channel.directions[0].from].global.is_some();
+        for channel in self.channels.values_mut().filter(reads_global) {
+            let written = &raw.channels[&channel.name];
+            let asked = [
+                ("verify", channel.verify.take().is_some() && written.verify.is_some()),
+                (
+                    "stored_objects",
+                    std::mem::take(&mut channel.stored_objects) && written.stored_objects.is_some(),
+                ),
+            ];
+            if let Some((name, _)) = asked.into_iter().find(|(_, is_asked)| *is_asked) {
+                return Err(ConfigProblem::Unsupported {
+                    key: format!("channels.{}.{name}", channel.name),
+                    what: format!("{name} for a channel from a global instance"),
+                    fix: "remove the key".to_owned(),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// The global instances that get more members or other tables in `new`, and the members that join them.
+    pub fn changed_globals(&self, new: &Deployment) -> BTreeSet<String> {
+        let mut changed = BTreeSet::new();
+        for (instance, global) in new.globals() {
+            let before = self.global(&instance.name);
+            let joining = Vec::from_iter(
+                global.members.iter().filter(|one| !before.is_some_and(|old| old.has_member(one))),
+            );
+            if !joining.is_empty() || before.is_some_and(|before| before.routes != global.routes) {
+                changed.extend(joining.into_iter().chain([&instance.name]).cloned());
+            }
+        }
+        changed
     }
 
     fn check_member(&self, key: &str, global: &Instance, member: &str) -> Result<(), ConfigProblem> {
