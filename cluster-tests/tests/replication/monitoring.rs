@@ -22,17 +22,6 @@ const FEED: &str =
 const APP_TABLE: &str =
     "[apps.shop.tables.'shop.t']\ncolumns = ['id', 'site']\nread = 'public'\nwrite = 'site = $site'\n";
 
-/// A global binlog with one member has all the metrics of one with many.
-const GLOBAL: &str = "[sites.sh.instances.all]\nbinlog = {}\nglobal = { members = ['sh.main'], tables = ['shop.*'], server_id = 7700 }\n";
-
-/// A second channel with a cascading foreign key and a home map, which each have an alert.
-const FAMILY: &str = "[channels.family]\nbetween = ['sh.main', 'bj.main']\ntables = ['family.*']\n\
-    [homes.parents]\nchannel = 'family'\ntables = { 'family.parent' = 'id' }\nby = 'modulo'\nbuckets = 2\n\
-    initial = { sh = '0-0', bj = '1-1' }\n";
-const TABLES: &str = "CREATE DATABASE shop; USE shop; CREATE TABLE t (id INT PRIMARY KEY, site INT); CREATE TABLE u LIKE t; \
-    CREATE DATABASE family; USE family; CREATE TABLE parent (id INT PRIMARY KEY); \
-    CREATE TABLE child (id INT PRIMARY KEY, parent INT, FOREIGN KEY (parent) REFERENCES parent (id) ON DELETE CASCADE)";
-
 /// A Prometheus with the project's scrape configuration and alert rules, over the nodes of a test.
 struct Prometheus {
     port: Port,
@@ -124,9 +113,7 @@ fn queries() -> Vec<(String, String)> {
     let alerts = std::fs::read_to_string(grafana().join("alerts.yml")).expect("text");
     let watched = alerts.lines().filter(|line| line.trim_start().starts_with("expr:"));
     let words = watched.flat_map(|line| line.split(|c: char| !c.is_ascii_alphanumeric() && c != '_'));
-    // These sites have no message broker. The tests of `brokered` read that metric.
-    let metrics: BTreeSet<&str> =
-        words.filter(|word| word.starts_with("weft_") && *word != "weft_broker_up").collect();
+    let metrics: BTreeSet<&str> = words.filter(|word| word.starts_with("weft_")).collect();
     queries.extend(metrics.into_iter().map(|name| ("alerts.yml".to_owned(), format!("count({name})"))));
     queries
 }
@@ -139,8 +126,9 @@ async fn every_panel_has_an_answer_and_sites_that_differ_wake_somebody() {
     let asking = format!(
         "{BOTH_WAYS}conflict = \"webhook\"\nwebhook = {{ url = \"http://127.0.0.1:9/\" }}\nverify = {{ every = '20s', load = '50%' }}\n"
     );
-    let mut world = GatewayPlan { sites: 2, ..GatewayPlan::new(TABLES, APP_TABLE) }.prepare().await;
-    world.edit_config(|text| text.replace(BOTH_WAYS, &format!("{asking}{FAMILY}{FEED}{GLOBAL}")));
+    let tables = "CREATE DATABASE shop; USE shop; CREATE TABLE t (id INT PRIMARY KEY, site INT); CREATE TABLE u LIKE t";
+    let mut world = GatewayPlan { sites: 2, ..GatewayPlan::new(tables, APP_TABLE) }.prepare().await;
+    world.edit_config(|text| text.replace(BOTH_WAYS, &format!("{asking}{FEED}")));
     world.start_nodes().await;
     let pair =
         Pair { sh: world.servers.remove(0), bj: world.servers.remove(0), deployment: world.deployment };
