@@ -231,7 +231,9 @@ fn start(text: &str) -> Result<FeedStart, Refusal> {
 fn format_of_lines(text: &str) -> Result<FeedFormat, Refusal> {
     let format = serde_json::from_value(text.into()).ok().filter(|format| *format != FeedFormat::Avro);
     format.ok_or_else(|| {
-        Refusal::bad(format!("the query parameter \"format\" is {text:?}; use debezium, canal or maxwell"))
+        Refusal::bad(format!(
+            "the query parameter \"format\" is {text:?}; use debezium, debezium-typed, canal or maxwell"
+        ))
     })
 }
 

@@ -340,7 +340,7 @@ fn of_feeds() -> Vec<ApiRoute> {
             ("wait", "End the response when all available changes have been sent, or when none has arrived within this \
                       time, such as 5s."),
             ("failover", "With true, accept a position from a feed of the same tables at another site. Changes may then repeat."),
-            ("format", "The format of rows and statements: `debezium` (the default), `canal` or `maxwell`."),
+            ("format", "The format of rows and statements: `debezium` (the default), `debezium-typed`, `canal` or `maxwell`."),
         ])
         .giving(BodyShape::text("application/x-ndjson")),
         get("/v1/feeds/{name}/tables", Reader, || web::to(feeds::tables), "List a feed's tables that have had changes")

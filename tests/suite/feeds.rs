@@ -122,7 +122,7 @@ async fn a_query_is_taken_as_people_write_it_or_refused_with_what_to_write() {
         ("after=yesterday", "now, oldest, copy"),
         ("after=", "now, oldest, copy"),
         ("since=now", "after, tables, limit, wait"),
-        ("format=avro", "debezium, canal or maxwell"),
+        ("format=avro", "canal or maxwell"),
         ("limit=0", "1 or more"),
         ("tables=orders", "as in shop.orders"),
         ("wait=2d", "such as 5s"),

@@ -67,7 +67,7 @@ pub struct ReadFeedArgs {
     #[arg(long, value_name = "TIME")]
     pub wait: Option<String>,
     /// Format of rows and statements. The default is debezium
-    #[arg(long, value_parser = ["debezium", "canal", "maxwell"])]
+    #[arg(long, value_parser = ["debezium", "debezium-typed", "canal", "maxwell"])]
     pub format: Option<String>,
     /// Accept a position from a feed of the same tables at another site. Changes may then repeat
     #[arg(long)]

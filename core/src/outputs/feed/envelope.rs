@@ -2,6 +2,7 @@
 //! shows each kind of line.
 
 use std::io::Write as _;
+use std::sync::OnceLock;
 
 use super::change::{ChangeEncoder, FeedTable, RowChange, RowOperation};
 use super::error::FeedError;
@@ -12,6 +13,8 @@ use super::position::{FeedPosition, padded, transaction_text};
 use super::records::{TransactionRecords, close_with, table_hash};
 use super::select::{FeedView, ShownStatement};
 use super::value::{self, json, member, number};
+use crate::capture::binlog::bytes_form::BytesForm;
+use crate::capture::binlog::image::{self, real_type};
 use crate::common::byte_cursor::Malformed;
 pub use crate::common::catalog::system::is_shown;
 use crate::common::tables::TableName;
@@ -29,6 +32,39 @@ pub struct TableEnvelope {
     /// The text between the row and the value of `origin`.
     source: Vec<u8>,
     hash: u64,
+    /// The member `types`, if the reader has asked for it.
+    types: OnceLock<Vec<u8>>,
+}
+
+/// Names the type of each column whose value a reader cannot understand from its JSON alone.
+fn types_member(table: &FeedTable) -> Vec<u8> {
+    let shown = table.version.columns.iter().filter(|column| is_shown(column));
+    let types = shown.filter_map(|column| {
+        let name = match (real_type(column.type_code, column.meta), BytesForm::of(column)) {
+            (image::NEWDECIMAL, _) => "decimal",
+            (image::DATE | image::NEWDATE, _) => "date",
+            (image::TIME | image::TIME2, _) => "time",
+            (image::DATETIME2, _) if column.meta > 3 => "datetime-us",
+            (image::DATETIME | image::DATETIME2, _) => "datetime-ms",
+            (image::TIMESTAMP | image::TIMESTAMP2, _) => "timestamp",
+            (image::BIT, _) if column.meta != 1 => "bits",
+            (_, BytesForm::Geometry | BytesForm::Point) => "geometry",
+            (
+                image::STRING
+                | image::VARCHAR
+                | image::VAR_STRING
+                | image::TINY_BLOB..=image::BLOB
+                | image::BLOB_COMPRESSED
+                | image::VARCHAR_COMPRESSED,
+                BytesForm::Binary(_),
+            ) => "bytes",
+            _ => return None,
+        };
+        Some((column.name.clone(), serde_json::Value::from(name)))
+    });
+    let mut out = Vec::new();
+    member(&mut out, "types", &types.collect::<serde_json::Map<_, _>>());
+    out
 }
 
 fn source(view: &FeedView, table: Option<&TableName>) -> Vec<u8> {
@@ -50,6 +86,7 @@ pub struct Envelopes {
     source: Vec<u8>,
     pub(super) records: TransactionRecords,
     rows: JsonRows,
+    has_types: bool,
 }
 
 impl ChangeEncoder for Envelopes {
@@ -58,7 +95,12 @@ impl ChangeEncoder for Envelopes {
 
     fn prepare(view: &FeedView, table: &FeedTable) -> TableEnvelope {
         let source = source(view, Some(&table.version.name));
-        TableEnvelope { columns: JsonColumns::of(table), source, hash: table_hash(table) }
+        TableEnvelope {
+            columns: JsonColumns::of(table),
+            source,
+            hash: table_hash(table),
+            types: OnceLock::new(),
+        }
     }
 
     fn is_full(out: &FeedOutput) -> bool {
@@ -143,6 +185,11 @@ impl ChangeEncoder for Envelopes {
 }
 
 impl Envelopes {
+    /// An encoder that adds the member `types` to each row.
+    pub(super) fn with_types() -> Envelopes {
+        Envelopes { has_types: true, ..Envelopes::default() }
+    }
+
     fn row_line(
         &mut self,
         (view, table): (&FeedView, &TableEnvelope),
@@ -176,6 +223,9 @@ impl Envelopes {
         self.close_record(bytes, Some((op, order)), now);
         if change.unlogged_cascade {
             member(bytes, "unlogged_cascade", &true);
+        }
+        if self.has_types {
+            bytes.extend_from_slice(table.types.get_or_init(|| types_member(change.table)));
         }
         let existing = self.records.existing_id(table.hash, &self.rows.after.text);
         self.close_with_id(bytes, existing.as_ref());

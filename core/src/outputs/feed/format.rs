@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 pub enum FeedFormat {
     #[default]
     Debezium,
+    /// Each row also names the types of the values that JSON has no form for.
+    #[serde(rename = "debezium-typed")]
+    DebeziumTyped,
     /// Canal's flat messages.
     Canal,
     Maxwell,
@@ -21,6 +24,6 @@ impl FeedFormat {
 
     /// Whether a delete is followed by a tombstone in Kafka. The consumers of Canal and Maxwell do not expect any.
     pub fn has_tombstones(self) -> bool {
-        matches!(self, FeedFormat::Debezium | FeedFormat::Avro)
+        !matches!(self, FeedFormat::Canal | FeedFormat::Maxwell)
     }
 }

@@ -347,7 +347,7 @@ impl Routing {
                 names.iter().for_each(|name| datum::bytes(&mut ending, name.as_bytes()));
                 Some((0, ending))
             }
-            FeedFormat::Debezium | FeedFormat::Canal => {
+            FeedFormat::Debezium | FeedFormat::DebeziumTyped | FeedFormat::Canal => {
                 TABLE_IN_KEY.into_iter().zip(names).for_each(|(key, name)| member(&mut ending, key, name));
                 ending.push(b'}');
                 Some((1, ending))

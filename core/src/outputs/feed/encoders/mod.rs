@@ -63,6 +63,7 @@ impl FormatEncoder {
     pub fn new(format: FeedFormat) -> FormatEncoder {
         FormatEncoder(match format {
             FeedFormat::Debezium => ChosenEncoder::Debezium(Envelopes::default()),
+            FeedFormat::DebeziumTyped => ChosenEncoder::Debezium(Envelopes::with_types()),
             FeedFormat::Canal => ChosenEncoder::Canal(CanalMessages::default()),
             FeedFormat::Maxwell => ChosenEncoder::Maxwell(Box::default()),
             FeedFormat::Avro => ChosenEncoder::Avro(Box::default()),
