@@ -137,6 +137,8 @@ pub struct RawBinlog {
     #[serde(default)]
     pub accounts: Vec<RawBinlogAccount>,
     pub tls: Option<RawBinlogTls>,
+    #[serde(default)]
+    pub allow_plaintext: bool,
 }
 
 #[derive(Debug)]

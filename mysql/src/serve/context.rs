@@ -36,8 +36,9 @@ pub struct ServerOptions {
     pub members: Option<Arc<GlobalMembers>>,
     /// Passwords by user.
     pub accounts: BTreeMap<String, String>,
-    /// If set, clients on other machines must use TLS.
     pub tls: Option<Arc<ServerConfig>>,
+    /// Clients on other machines need not use TLS.
+    pub allow_plaintext: bool,
     pub rights: PrivilegeCache,
 }
 

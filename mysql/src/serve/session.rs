@@ -156,6 +156,12 @@ impl<'a> ClientSession<'a> {
                 Ok(Some(packet)) => self.carry_out(&packet).await,
                 other => other.map(|_| false),
             };
+            let goes_on = match goes_on {
+                Err(refused) if refused == down() && self.is_database_back().await => {
+                    Err(ErrorReply::for_now("the database was down when this session began; connect again"))
+                }
+                other => other,
+            };
             let goes_on = goes_on.unwrap_or_else(|refused| {
                 self.client.queue(&refused.packet());
                 !refused.ends()
@@ -168,6 +174,20 @@ impl<'a> ClientSession<'a> {
         if let Some(upstream) = self.upstream {
             upstream.quit().await;
         }
+    }
+
+    /// Whether a new session would reach the database. This one cannot be attached to it, because the settings that the
+    /// client has made in the meantime were not kept.
+    async fn is_database_back(&mut self) -> bool {
+        let Some(server_id) = self.context.newest().map(|newest| newest.server.server_id) else {
+            return false;
+        };
+        match self.context.log_in(&self.user, server_id, &SessionTraits::default()).await {
+            Ok(None) => return false,
+            Ok(Some(upstream)) => upstream.quit().await,
+            Err(_) => {}
+        }
+        true
     }
 
     /// Returns `None` if the client has disconnected, or its database session has ended and lost its locks
@@ -284,6 +304,11 @@ impl<'a> ClientSession<'a> {
             }
             ClientStatement::ShowStatus => self.show_status(packet).await?,
             ClientStatement::Kill(id) => self.kill(id)?,
+            ClientStatement::Mixed => Err(ErrorReply::new(
+                1235,
+                "42000",
+                "Weft's binlog server answers one of these statements itself; send each in a query of its own",
+            ))?,
             ClientStatement::Other if self.merged.is_some() => self.merged_statement(packet).await?,
             ClientStatement::Other => self.pass(packet, ReplyShape::Results).await?,
         }
@@ -439,6 +464,7 @@ impl<'a> ClientSession<'a> {
     }
 }
 
+/// An ordinary error (`ER_UNKNOWN_ERROR`), after which the client can still start a dump.
 fn down() -> ErrorReply {
-    ErrorReply::for_now("the database is down, so Weft serves only binlog dumps; connect again later")
+    ErrorReply::new(1105, "HY000", "the database is down, so Weft serves only binlog dumps")
 }

@@ -40,7 +40,7 @@ pub(super) async fn run(instance_archive: &InstanceArchive) {
 
 async fn listen(
     instance_archive: &InstanceArchive,
-    BinlogListener { address, accounts, .. }: &BinlogListener,
+    BinlogListener { address, accounts, allow_plaintext, .. }: &BinlogListener,
 ) {
     let path = instance_archive.plan.directory.join("rights");
     let granted = std::fs::read_to_string(&path).unwrap_or_default();
@@ -59,6 +59,7 @@ async fn listen(
             members: instance_archive.plan.members.0.clone(),
             accounts: accounts.reveal().clone(),
             tls: instance_archive.plan.tls.0.clone(),
+            allow_plaintext: *allow_plaintext,
             rights: PrivilegeCache::new(&granted, Box::new(save_privileges)),
         })
     });

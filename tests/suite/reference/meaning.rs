@@ -159,7 +159,12 @@ pub const KEYS: &[(&str, &str, &str)] = &[
         "sites.NAME.instances.NAME.binlog.listen",
         "",
         "Where the binlog server listens on each node: a port, or `HOST:PORT`. A port is open to other \
-         machines only if `tls` is set",
+         machines only if `tls` or `allow_plaintext` is set",
+    ),
+    (
+        "sites.NAME.instances.NAME.binlog.allow_plaintext",
+        "false",
+        "Allows clients on other machines to read the binlog without TLS",
     ),
     ("sites.NAME.instances.NAME.binlog.accounts[].user", "", "The user name, without the host part"),
     (

@@ -60,6 +60,8 @@ pub enum ClientStatement {
     ShowStatus,
     /// The id is `None` if the statement does not name a session by its id.
     Kill(Option<u64>),
+    /// Several statements, of which Weft would have to answer at least one. The database would give a misleading result.
+    Mixed,
     Other,
 }
 
@@ -104,7 +106,16 @@ pub struct EventsWanted {
 impl ClientStatement {
     pub fn of(bytes: &[u8]) -> ClientStatement {
         let text = String::from_utf8_lossy(bytes);
-        let first = SqlTokens::new(&text).next();
+        match ClientStatement::of_one(&text) {
+            ClientStatement::Other if text.contains(';') && has_own_statement(&text) => {
+                ClientStatement::Mixed
+            }
+            statement => statement,
+        }
+    }
+
+    fn of_one(text: &str) -> ClientStatement {
+        let first = SqlTokens::new(text).next();
         let is = |keyword| first.as_ref().is_some_and(|first| first.is(keyword));
         let read: fn(&mut TokenCursor<'_>) -> Option<ClientStatement> = match () {
             () if is("KILL") => kill,
@@ -114,13 +125,36 @@ impl ClientStatement {
             () if is("SHOW") => show,
             () => return ClientStatement::Other,
         };
-        let mut tokens = if text.len() > OWN_BYTES_MAX { Vec::new() } else { placed_tokens(&text) };
+        let mut tokens = if text.len() > OWN_BYTES_MAX { Vec::new() } else { placed_tokens(text) };
         tokens.pop_if(|(last, _)| *last == SqlToken::Mark(';'));
-        let mut words = TokenCursor::new(&text, &tokens);
+        let mut words = TokenCursor::new(text, &tokens);
         words.take(1);
         let unknown = if is("KILL") { ClientStatement::Kill(None) } else { ClientStatement::Other };
         read(&mut words).filter(|_| words.is_empty()).unwrap_or(unknown)
     }
+}
+
+/// Whether one of several statements must not be passed to the database.
+fn has_own_statement(text: &str) -> bool {
+    if text.len() > OWN_BYTES_MAX {
+        let mut pairs = SqlTokens::new(text).zip(SqlTokens::new(text).skip(1));
+        return pairs.any(|(first, second)| first == SqlToken::Mark(';') && second.is("KILL"));
+    }
+    let tokens = placed_tokens(text);
+    let ends = tokens.iter().filter(|(token, _)| *token == SqlToken::Mark(';')).map(|(_, place)| place.end);
+    let mut start = 0;
+    ends.chain([text.len()]).any(|end| {
+        match ClientStatement::of_one(&text[std::mem::replace(&mut start, end)..end]) {
+            ClientStatement::Other => false,
+            ClientStatement::Set { assigned, skips_marked, .. } => {
+                !assigned.is_empty() || skips_marked.is_some()
+            }
+            ClientStatement::Select(columns) => !columns.iter().all(|(_, value)| {
+                matches!(value, SourceValue::Now | SourceValue::Version | SourceValue::NewUuid)
+            }),
+            _ => true,
+        }
+    })
 }
 
 /// Reads an unquoted word, and returns it in lower case.
@@ -346,11 +380,14 @@ mod tests {
             "SELECT @@server_id, @@port",
             "SELECT @a",
             "SHOW VARIABLES LIKE 'server%'",
-            "SHOW BINARY LOGS; DROP TABLE t",
-            "SET @slave_uuid = 'a'; DROP TABLE t",
+            "show create table `a`.`b;KILL 7`;show create table `a`.`c`;",
+            "SET NAMES utf8; SELECT VERSION(); SELECT '; KILL 7'",
             "",
         ];
         assert_eq!(others.map(of), others.map(|_| ClientStatement::Other));
+        let long = format!("SELECT '{}'; KILL 7", "x".repeat(OWN_BYTES_MAX));
+        let mixed = ["SHOW BINARY LOGS; DO 1", "SET @slave_uuid = 'a'; DO 1", "DO 1; /*!KILL*/ 7", &long];
+        assert_eq!(mixed.map(of), mixed.map(|_| ClientStatement::Mixed));
         assert_eq!(
             ["KILL 7", "kill connection 7;", "/*!KILL*/ QUERY 7"].map(of),
             [(); 3].map(|()| ClientStatement::Kill(Some(7)))
