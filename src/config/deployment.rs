@@ -1,11 +1,13 @@
 //! Builds the validated configuration of all sites, and checks its sections against each other.
 
+mod brokers;
 mod deciders;
 mod failover;
 mod feeds;
 mod globals;
 mod homes;
 mod paths;
+mod places;
 mod relay;
 mod startup_keys;
 mod transition;
@@ -22,6 +24,7 @@ use weft_mysql::connect::ApplyAccount;
 
 use super::access::{self, Account};
 use super::alerts::AlertOptions;
+use super::broker::SiteBroker;
 use super::channel::{Channel, Direction};
 use super::collector::{Collector, Tracing};
 use super::error::{ConfigError, ConfigProblem, known};
@@ -52,6 +55,7 @@ pub struct Deployment {
     /// By full name.
     pub instances: BTreeMap<String, Instance>,
     pub nodes: BTreeMap<String, Node>,
+    pub brokers: Vec<SiteBroker>,
     pub channels: BTreeMap<String, Channel>,
     pub homes: BTreeMap<String, HomeOptions>,
     pub feeds: BTreeMap<String, Feed>,
@@ -254,6 +258,7 @@ impl TryFrom<(&Path, &RawDeployment)> for Deployment {
             sites: raw.sites.keys().cloned().collect(),
             instances: BTreeMap::new(),
             nodes: BTreeMap::new(),
+            brokers: Vec::new(),
             channels: BTreeMap::new(),
             homes: BTreeMap::new(),
             feeds: BTreeMap::new(),
@@ -265,6 +270,7 @@ impl TryFrom<(&Path, &RawDeployment)> for Deployment {
             sharing: BTreeMap::new(),
             groups: BTreeMap::new(),
         };
+        deployment.add_brokers(raw)?;
         for (site, raw_site) in &raw.sites {
             check_name(&format!("sites.{site}"), site)?;
             for (short, raw_instance) in &raw_site.instances {
@@ -314,86 +320,6 @@ fn check_name(key: &str, name: &str) -> Result<(), ConfigProblem> {
 }
 
 impl Deployment {
-    fn add_instance(&mut self, new: Instance) -> Result<(), ConfigProblem> {
-        for other in self.instances.values() {
-            let (what, fix) = if other.id == new.id {
-                ("the names of the two instances hash to the same internal id", "rename one of them")
-            } else if other.places().any(|place| new.places().any(|of_new| of_new == place)) {
-                ("both instances use the same server", "give each instance its own url")
-            } else {
-                continue;
-            };
-            return Err(ConfigProblem::Clash {
-                key: new.key(),
-                other: other.key(),
-                what: what.to_owned(),
-                fix: fix.to_owned(),
-            });
-        }
-        self.instances.insert(new.name.clone(), new);
-        Ok(())
-    }
-
-    /// Nodes that are reached at the same host share a machine, so they need different ports and directories.
-    fn add_node(&mut self, new: Node) -> Result<(), ConfigProblem> {
-        let clash = |key: String, other: String, what: String, fix: &str| {
-            Err(ConfigProblem::Clash { key, other, what, fix: fix.to_owned() })
-        };
-        let (admin, data) = new.as_written();
-        let port = "use a different port for each";
-        let listens = |at: &Option<String>, other: &str| at.as_deref() == Some(other);
-        let both = |at: &Option<String>| format!("both listen at {}", at.as_deref().unwrap_or_default());
-        if listens(&admin, &new.peer.to_string()) {
-            return clash(new.admin_key(), new.peer_key(), both(&admin), port);
-        }
-        for other in self.nodes.values() {
-            let (other_admin, other_data) = other.as_written();
-            if other.id == new.id {
-                let key = |node: &Node| format!("sites.{}.nodes.{}", node.site, node.id);
-                let what = "both nodes have the same id".to_owned();
-                return clash(key(&new), key(other), what, "rename one of them");
-            }
-            let one_machine = new.machine().is_some() && other.machine() == new.machine();
-            if one_machine && other.peer.overlaps(&new.peer) {
-                let what = format!("both listen at {}", new.peer);
-                return clash(new.peer_key(), other.peer_key(), what, port);
-            }
-            if other.advertised_address() == new.advertised_address() {
-                let what = format!("other nodes would connect to both at {}", new.advertised_address());
-                return clash(
-                    new.advertised_address_key(),
-                    other.advertised_address_key(),
-                    what,
-                    "give each node its own address",
-                );
-            }
-            if !one_machine {
-                continue;
-            }
-            if admin.is_some() && other_admin == admin {
-                return clash(new.admin_key(), other.admin_key(), both(&admin), port);
-            }
-            if listens(&other_admin, &new.peer.to_string()) {
-                return clash(
-                    new.peer_key(),
-                    other.admin_key(),
-                    format!("both listen at {}", new.peer),
-                    port,
-                );
-            }
-            if listens(&admin, &other.peer.to_string()) {
-                return clash(new.admin_key(), other.peer_key(), both(&admin), port);
-            }
-            if data.is_some() && other_data == data {
-                let what =
-                    format!("both nodes use the data directory {}", data.as_deref().unwrap_or_default());
-                return clash(new.data_key(), other.data_key(), what, "give each node its own directory");
-            }
-        }
-        self.nodes.insert(new.id.clone(), new);
-        Ok(())
-    }
-
     fn add_channel(&mut self, new: Channel) -> Result<(), ConfigProblem> {
         for direction in &new.directions {
             for (name, one_way) in [(&direction.from, "from"), (&direction.to, "to")] {

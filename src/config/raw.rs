@@ -2,6 +2,7 @@
 //! modules of `config` validate the values.
 
 pub mod alerts;
+pub mod broker;
 pub mod global;
 pub mod home;
 mod reader;
@@ -35,6 +36,8 @@ pub struct RawDeployment {
     pub tracing: Option<RawTracing>,
     #[serde(default)]
     pub sites: BTreeMap<String, RawSite>,
+    #[serde(default)]
+    pub brokers: BTreeMap<String, broker::RawBroker>,
     #[serde(default)]
     pub channels: BTreeMap<String, RawChannel>,
     #[serde(default)]
