@@ -14,6 +14,7 @@ pub mod unverified;
 
 use app::AppStatus;
 use archive::ArchiveStatus;
+use broker::BrokerStatus;
 use feed::FeedStatus;
 use unverified::{DifferenceStatus, UnverifiedStatus};
 
@@ -69,6 +70,9 @@ pub struct NodeStatus {
     /// The instances that this node serves for which no server has responded as the primary for several seconds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub databases_down: Vec<String>,
+    /// The message brokers through which the node reaches other sites.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub brokers: Vec<BrokerStatus>,
 }
 
 fn is_false(value: &bool) -> bool {
@@ -295,6 +299,7 @@ mod tests {
                 drained: false,
                 config: None,
                 databases_down: Vec::new(),
+                brokers: Vec::new(),
                 reason: None,
             }],
             sources: vec![SourceStatus {

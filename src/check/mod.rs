@@ -6,6 +6,7 @@
 
 pub mod acceptance;
 mod archives;
+mod brokers;
 mod copies;
 pub mod facts;
 mod finding;
@@ -102,6 +103,7 @@ async fn examine(
         facts.extend(surveyed.facts.map(|read| (read.instance.clone(), read)));
     }
     findings.extend(judge(deployment, site, &facts, &DirectSites(deployment)).await);
+    findings.extend(brokers::look(deployment, site).await?);
     acceptance::downgrade_accepted(deployment, &mut findings);
     Ok((findings, facts))
 }

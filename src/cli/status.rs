@@ -1,6 +1,7 @@
 //! Implements `weft status`, which fetches a node's status report and prints it as tables. Other commands
 //! reuse its tables of nodes, sources and channels.
 
+use weft_actors::status::broker::BrokerStatus;
 use weft_actors::status::{
     ChannelState, ChannelStatus, NodeStatus, SourceStatus, StatusReport, VerifyStatus,
 };
@@ -140,12 +141,26 @@ pub(super) fn nodes(out: &mut Lines, nodes: &[NodeStatus]) {
     };
     out.gap();
     out.table(&["NODE", "SITE", "ALIVE", "LEADER"], nodes.iter().map(row));
+    let mut brokers = Vec::new();
+    for node in nodes {
+        let row = |one: &BrokerStatus| vec![one.name.clone(), node.id.clone(), one.state.as_str().to_owned()];
+        brokers.extend(node.brokers.iter().map(row));
+    }
+    if !brokers.is_empty() {
+        out.gap();
+        out.table(&["BROKER", "NODE", "STATE"], brokers.into_iter());
+    }
 }
 
 pub(super) fn reasons_of_nodes(out: &mut Lines, nodes: &[NodeStatus]) {
     for node in nodes {
         if let Some(reason) = &node.reason {
             out.add(format!("{}: {reason}", node.id));
+        }
+        for broker in &node.brokers {
+            if let Some(reason) = &broker.reason {
+                out.add(format!("{}: broker {}: {reason}", node.id, broker.name));
+            }
         }
     }
     for node in nodes.iter().filter(|node| node.drained) {

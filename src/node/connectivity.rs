@@ -152,7 +152,11 @@ impl<'a> ConnectivityMonitor<'a> {
             .iter()
             .map(|direction| &runtime.neighbours.deployment.instances[&direction.from].site);
         let others = sources.filter(|site| **site != state.node.site);
-        let sites = others.map(|site| (site.clone(), health_of(HealthThresholds::SITE))).collect();
+        let thresholds_of = |site: &str| {
+            let delay_max = runtime.neighbours.routes.delay_to(site);
+            delay_max.map_or(HealthThresholds::SITE, HealthThresholds::site_behind_broker)
+        };
+        let sites = others.map(|site| (site.clone(), health_of(thresholds_of(site)))).collect();
         let database = health_of(HealthThresholds::DATABASE);
         ConnectivityMonitor {
             state,
@@ -220,7 +224,7 @@ impl<'a> ConnectivityMonitor<'a> {
         let heard = self.state.heard.lock().unwrap_or_else(PoisonError::into_inner);
         for (report, at) in heard.values() {
             if let Some(site) = self.sites.get_mut(&report.site) {
-                site.answered(at.saturating_duration_since(self.began.into_std()));
+                site.answered(at.received.saturating_duration_since(self.began.into_std()));
             }
         }
     }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
+use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -235,6 +236,11 @@ impl CurrentRuntime {
 
     pub fn get(&self) -> Arc<Runtime> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// What the deadline of a request must add for a round trip through a message broker. It is zero without brokers.
+    pub fn broker_delay(&self) -> Duration {
+        self.get().neighbours.routes.delay_max()
     }
 
     pub fn set(&self, runtime: Runtime) {

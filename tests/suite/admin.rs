@@ -114,6 +114,7 @@ impl AdminState for FakeNode {
             drained: false,
             config: None,
             databases_down: Vec::new(),
+            brokers: Vec::new(),
             reason: None,
         };
         StatusReport {
@@ -478,11 +479,7 @@ async fn a_configuration_is_applied_and_what_did_not_take_it_is_an_error() {
     assert_eq!((shown.status, shown.stdout), (0, said));
     let missed = command(words(&apply)).await;
     assert_eq!(missed.status, 1);
-    assert!(
-        missed.stderr.contains("did not reach every site: bj: it is not reached; fix"),
-        "{}",
-        missed.stderr
-    );
+    assert!(missed.stderr.contains("did not reach every site: bj: it is not reached; fix"), "{missed:?}");
     let refused =
         reqwest::Client::new().post(format!("http://{address}/v1/config")).send().await.expect("answered");
     assert_eq!(refused.status(), 409);

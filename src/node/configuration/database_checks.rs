@@ -19,7 +19,7 @@ use crate::check::acceptance::NOT_CHECKED;
 use crate::check::{self, CheckedSites, DirectSites, Finding, InstanceSurvey, PlanRequest};
 use crate::config::Deployment;
 use crate::node::configuration::trial::ConfigurationTrial;
-use crate::node::neighbours::reports::{ALIVE_MAX, PeerReports};
+use crate::node::neighbours::reports::PeerReports;
 use crate::node::rpc::{NodeRequest, RequestKind};
 use crate::node::wall_clock::WallClock;
 
@@ -75,7 +75,7 @@ pub struct DatabaseCheck<'a> {
 }
 
 impl DatabaseCheck<'_> {
-    /// Returns the findings, with errors first. The databases are checked only if a channel, feed, home map or global
+    /// Returns the findings, with errors first. The databases are checked only if an application, channel, feed, home map or global
     /// instance changes, or `is_forced` is set, so that a switch to another server does not wait for the one that has
     /// failed.
     pub async fn findings(&self, changes: &[String], is_forced: bool) -> Vec<Finding<String>> {
@@ -83,8 +83,9 @@ impl DatabaseCheck<'_> {
         let running = self.trial.current.get().neighbours.deployment.clone();
         let is_needed = is_forced
             || !running.changed_globals(self.new).is_empty()
-            || keys
-                .any(|key| ["channels.", "feeds.", "homes."].iter().any(|section| key.starts_with(section)));
+            || keys.any(|key| {
+                ["apps.", "channels.", "feeds.", "homes."].iter().any(|section| key.starts_with(section))
+            });
         let mut findings = if is_needed { self.of_instances().await } else { Vec::new() };
         if running.accounts.is_empty() && !self.new.accounts.is_empty() {
             findings.push(first_tokens());
@@ -156,12 +157,12 @@ impl DatabaseCheck<'_> {
             let node = self.new.nodes_of_site(site).next()?;
             return Some(Member {
                 name: node.id.clone(),
-                peer: node.advertised_address().to_string(),
+                peer: self.trial.current.get().neighbours.address_of(node),
                 zone: String::new(),
             });
         }
         let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_alive = |node: &&Member| heard.get(&node.name).is_some_and(|(_, at)| at.elapsed() < ALIVE_MAX);
+        let is_alive = |node: &&Member| heard.get(&node.name).is_some_and(|(_, at)| at.is_recent());
         // Just after a start, a node that runs may not have been heard from yet.
         let is_unheard = |node: &&Member| !heard.contains_key(&node.name);
         known.iter().find(is_alive).or_else(|| known.iter().find(is_unheard)).cloned()

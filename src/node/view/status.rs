@@ -2,7 +2,6 @@
 //! HTTP API. It also merges this node's status with the other nodes' reports into the status of the cluster.
 
 use std::sync::{Arc, PoisonError};
-use std::time::Instant;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -14,6 +13,7 @@ use weft_actors::ports::Clock;
 use weft_actors::shared_cell::SharedCell;
 use weft_actors::site::Group;
 use weft_actors::status::{ChannelState, ChannelStatus, NodeStatus, SourceRole, SourceStatus, StatusReport};
+use weft_core::cluster::gossip::relayed::RelayedMember;
 use weft_core::cluster::site::audit::Record;
 use weft_core::common::stop::Reason;
 
@@ -39,7 +39,7 @@ use crate::node::configuration::settings::ClusterSettings;
 use crate::node::feeds::NodeFeeds;
 use crate::node::homes::NodeHomes;
 use crate::node::neighbours::clocks::Clocks;
-use crate::node::neighbours::reports::{ALIVE_MAX, NodeReport, PeerReports, SharedNews, config_text};
+use crate::node::neighbours::reports::{NodeReport, PeerReports, ReportTime, SharedNews, config_text};
 use crate::node::node_metrics::{self, NodeMetrics};
 use crate::node::operators::audit::AuditLog;
 use crate::node::operators::channel_commands::Orders;
@@ -53,6 +53,7 @@ use crate::node::operators::repair::NodeRepairs;
 use crate::node::operators::switchover::NodeSwitchovers;
 use crate::node::operators::verify::Comparisons;
 use crate::node::operators::{rewind, skip};
+use crate::node::peers::brokers::NodeBrokers;
 use crate::node::runtime::{CurrentRuntime, Runtime};
 use crate::node::view::{backlog, reasons};
 use crate::node::wall_clock::WallClock;
@@ -84,19 +85,24 @@ pub struct NodeState {
     pub heard: PeerReports,
     pub news: SharedNews,
     pub clocks: Clocks,
+    pub brokers: Arc<NodeBrokers>,
 }
 
 impl NodeState {
     /// Stores another node's status report.
-    pub fn heard(&self, id: &str, report: StatusReport) {
+    pub fn heard(&self, id: &str, report: StatusReport, at: ReportTime) {
         let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
-        heard.insert(id.to_owned(), (report, Instant::now()));
+        heard.insert(id.to_owned(), (report, at));
     }
 
     /// Returns this node's own report as JSON, for the other nodes.
     pub fn own_json(&self) -> String {
         let news = self.news.own_json();
-        let told = NodeReport { report: self.own(), clock_us: WallClock.now().0, news };
+        let members = match self.brokers.routes.is_empty() {
+            true => Vec::new(),
+            false => RelayedMember::of_site(&self.current.get().neighbours.members.borrow(), &self.node.site),
+        };
+        let told = NodeReport { report: self.own(), clock_us: WallClock.now().0, news, members };
         serde_json::to_string(&told).expect("plain data is always JSON")
     }
 
@@ -121,6 +127,7 @@ impl NodeState {
                 config: runtime.is_open.then(|| config_text(runtime.config())),
                 reason: Some(self.own_reasons(&runtime).join("; ")).filter(|reason| !reason.is_empty()),
                 databases_down: down.map(|(instance, _)| instance.clone()).collect(),
+                brokers: self.brokers.status(),
             }],
             leader: view.leader,
             sources: runtime.workers.iter().filter_map(|worker| self.source(&runtime, worker)).collect(),
@@ -254,7 +261,7 @@ impl AdminState for NodeState {
         let mut dead = Vec::new();
         for id in runtime.neighbours.all().into_keys() {
             let last = heard.get(&id);
-            let alive = last.is_some_and(|(_, at)| at.elapsed() < ALIVE_MAX);
+            let alive = last.is_some_and(|(_, at)| at.is_recent());
             let of_itself = last.filter(|_| alive).and_then(|(theirs, _)| theirs.nodes.first());
             report.nodes.push(NodeStatus {
                 site: runtime.neighbours.site_of(&id).unwrap_or_default(),
@@ -264,6 +271,7 @@ impl AdminState for NodeState {
                 config: of_itself.and_then(|node| node.config.clone()),
                 reason: of_itself.and_then(|node| node.reason.clone()),
                 databases_down: of_itself.map(|node| node.databases_down.clone()).unwrap_or_default(),
+                brokers: of_itself.map(|node| node.brokers.clone()).unwrap_or_default(),
                 id,
             });
             match last {

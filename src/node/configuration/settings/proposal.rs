@@ -55,8 +55,9 @@ impl ClusterSettings {
     ) -> Result<(Deployment, Applied), CommandError> {
         let new = &proposal.new;
         let reused = self.reused_names(new).await;
-        let database_check =
-            DatabaseCheck { trial: &self.trial, heard: &self.heard, new, patience: CHECK_MAX };
+        // The check asks each site for its facts, and then about its tables.
+        let patience = CHECK_MAX + 3 * self.current.broker_delay();
+        let database_check = DatabaseCheck { trial: &self.trial, heard: &self.heard, new, patience };
         let examined = database_check.findings(&proposal.lines, !acceptance.codes.is_empty()).map(Ok);
         let ((), mut findings) =
             tokio::try_join!(self.trial.of_all(new, &reused), examined).map_err(CommandError::Conflict)?;
