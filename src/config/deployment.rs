@@ -1,6 +1,8 @@
 //! Builds the validated configuration of all sites, and checks its sections against each other.
 
+mod apps;
 mod brokers;
+mod clashes;
 mod deciders;
 mod failover;
 mod feeds;
@@ -24,17 +26,18 @@ use weft_mysql::connect::ApplyAccount;
 
 use super::access::{self, Account};
 use super::alerts::AlertOptions;
+use super::app::App;
 use super::broker::SiteBroker;
 use super::channel::{Channel, Direction};
 use super::collector::{Collector, Tracing};
 use super::error::{ConfigError, ConfigProblem, known};
 use super::feed::Feed;
 use super::filter_index::FilterIndex;
+use super::gateway::GatewayOptions;
 use super::home::HomeOptions;
 use super::instance::Instance;
 use super::line_numbers::line_of;
 use super::node::{Node, NodeDefaults};
-use super::overlap::shared_glob;
 use super::raw::RawDeployment;
 use super::security::{AdminTlsFiles, Security, SecurityFiles};
 use super::sink::Sink;
@@ -60,6 +63,9 @@ pub struct Deployment {
     pub homes: BTreeMap<String, HomeOptions>,
     pub feeds: BTreeMap<String, Feed>,
     sinks: BTreeMap<String, Sink>,
+    /// The applications of the sync gateway.
+    pub apps: BTreeMap<String, App>,
+    gateway: GatewayOptions,
     /// The accounts of the HTTP API. If there are none, any caller on the node's own machine has access.
     pub accounts: Vec<Account>,
     /// `None` if the nodes send no alerts.
@@ -162,13 +168,14 @@ impl Deployment {
         self.directions().filter(move |(_, direction)| self.instances[&direction.to].site == site)
     }
 
-    /// Returns whether a channel or feed reads from the instance (full name), its binlog is archived, or it is a
+    /// Returns whether a channel, feed or application reads from the instance (full name), its binlog is archived, or it is a
     /// member of a global instance.
     pub fn is_source(&self, instance: &str) -> bool {
         let is_archived = self.instances.get(instance).is_some_and(|instance| instance.binlog.is_some());
         is_archived
             || self.is_read_by_channel(instance)
             || self.feeds_from(instance).next().is_some()
+            || self.apps_of(instance).next().is_some()
             || self.globals_of(instance).next().is_some()
     }
 
@@ -263,6 +270,8 @@ impl TryFrom<(&Path, &RawDeployment)> for Deployment {
             homes: BTreeMap::new(),
             feeds: BTreeMap::new(),
             sinks: BTreeMap::new(),
+            apps: BTreeMap::new(),
+            gateway: GatewayOptions::check(&raw.gateway)?,
             accounts: access::accounts(&raw.admin)?,
             alerts: raw.alerts.as_ref().map(AlertOptions::check).transpose()?,
             tracing: raw.tracing.as_ref().map(Tracing::check).transpose()?,
@@ -297,8 +306,9 @@ impl TryFrom<(&Path, &RawDeployment)> for Deployment {
         deployment.check_globals()?;
         deployment.limit_channels_from_globals(raw)?;
         deployment.add_feeds(raw)?;
+        deployment.add_apps(raw)?;
         deployment.groups = deciders::groups(&deployment);
-        check_one_way_into_two_way(&deployment)?;
+        clashes::check_one_way_into_two_way(&deployment)?;
         relay::check(&deployment)?;
         deciders::check_groups(&mut deployment)?;
         deployment.add_homes(raw)?;
@@ -338,7 +348,7 @@ impl Deployment {
             new.instances().flat_map(|instance| self.sharing(instance, &new.tables_at(instance))).collect();
         others.sort_unstable_by_key(|other| &other.name);
         others.dedup_by_key(|other| &other.name);
-        others.into_iter().try_for_each(|other| check_overlap(&new, other))?;
+        others.into_iter().try_for_each(|other| clashes::check_overlap(&new, other))?;
         for instance in new.instances() {
             let there = self.sharing.entry(instance.to_owned()).or_default();
             there.add(new.name.clone(), new.tables_at(instance));
@@ -357,68 +367,4 @@ impl Deployment {
         let found = self.sharing.get(instance).map(|there| there.candidates(tables));
         found.into_iter().flatten().map(|(name, _)| &self.channels[name])
     }
-}
-
-/// Rejects a one-way channel into a table that the target also replicates both ways. The one-way channel may
-/// overwrite a newer row, which would survive at the third instance, so the two would differ for ever.
-fn check_one_way_into_two_way(deployment: &Deployment) -> Result<(), ConfigProblem> {
-    for (feed, into) in deployment.directions().filter(|(channel, _)| !channel.is_two_way()) {
-        let brought = feed.tables_at(&into.to);
-        let two_way = deployment.sharing(&into.to, &brought).filter(|channel| channel.is_two_way());
-        let held = two_way.flat_map(|channel| channel.directions.iter().map(move |one| (channel, one)));
-        for (other, held) in held.filter(|(_, held)| held.from == into.to) {
-            let kept = other.tables_at(&into.to);
-            let Some(glob) = shared_glob(&brought, &kept) else { continue };
-            return Err(ConfigProblem::Clash {
-                key: format!("channels.{}.tables", feed.name),
-                other: format!("channels.{}.tables", other.name),
-                what: format!(
-                    "{glob} is replicated both ways between {} and {}. A one-way channel into {} \
-                     overwrites rows without comparing their versions, so the two instances could end up \
-                     different",
-                    held.from, held.to, into.to
-                ),
-                fix: format!("use between in channels.{}, or give the channels different tables", feed.name),
-            });
-        }
-    }
-    Ok(())
-}
-
-/// Rejects two channels that replicate one table between the same two instances.
-fn check_overlap(new: &Channel, other: &Channel) -> Result<(), ConfigProblem> {
-    renamed_into_another(new, other).map_or(Ok(()), Err)?;
-    renamed_into_another(other, new).map_or(Ok(()), Err)?;
-    let joins = |a: &Direction, b: &Direction| a == b || (a.from == b.to && a.to == b.from);
-    let joined = new.directions.iter().find(|a| other.directions.iter().any(|b| joins(a, b)));
-    let Some(direction) = joined else { return Ok(()) };
-    let shared = [&direction.from, &direction.to].into_iter().find_map(|instance| {
-        let (own, others) = (new.tables_at(instance), other.tables_at(instance));
-        shared_glob(&own, &others).map(str::to_owned)
-    });
-    let Some(glob) = shared else { return Ok(()) };
-    Err(ConfigProblem::Clash {
-        key: format!("channels.{}.tables", new.name),
-        other: format!("channels.{}.tables", other.name),
-        what: format!("both channels replicate {glob} between {} and {}", direction.from, direction.to),
-        fix: "keep each table in only one of the channels, and use between to replicate it both ways"
-            .to_owned(),
-    })
-}
-
-/// If one channel renames a table, no other channel may write to the renamed table at that target.
-fn renamed_into_another(renaming: &Channel, other: &Channel) -> Option<ConfigProblem> {
-    renaming.directions.iter().find_map(|direction| {
-        let into_same = other.directions.iter().any(|theirs| theirs.to == direction.to);
-        let transforms = renaming.transforms(direction);
-        let theirs = other.tables_at(&direction.to);
-        let mut renamed = transforms.list.iter().filter_map(|transform| transform.rename_table.as_ref());
-        let name = renamed.find(|name| into_same && theirs.chooses(name))?;
-        Some(ConfigProblem::Clash {
-            key: format!("channels.{}.transform", renaming.name),
-            other: format!("channels.{}.tables", other.name),
-            what: format!("both channels write to table {name} at {}", direction.to),
-            fix: format!("add \"!{name}\" to channels.{}.tables", other.name),
-        })
-    })
 }

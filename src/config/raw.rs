@@ -3,6 +3,7 @@
 
 pub mod alerts;
 pub mod broker;
+pub mod gateway;
 pub mod global;
 pub mod home;
 mod reader;
@@ -46,6 +47,10 @@ pub struct RawDeployment {
     pub feeds: BTreeMap<String, RawFeed>,
     #[serde(default)]
     pub sinks: BTreeMap<String, sink::RawSink>,
+    #[serde(default)]
+    pub gateway: gateway::RawGateway,
+    #[serde(default)]
+    pub apps: BTreeMap<String, gateway::RawApp>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -216,6 +221,7 @@ pub struct RawNode {
     pub peer: String,
     pub advertise: Option<String>,
     pub admin: Option<String>,
+    pub gateway: Option<String>,
     pub data: Option<String>,
     pub zone: Option<String>,
 }

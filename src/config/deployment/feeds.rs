@@ -49,7 +49,15 @@ impl Deployment {
 
     pub fn captured_feeds(&self, instance: &str) -> CapturedFeeds {
         let captured = |feed: &Feed| CapturedFeed { tables: feed.tables.clone(), is_sent: feed.to.is_some() };
-        CapturedFeeds(self.feeds_from(instance).map(|feed| (feed.name.clone(), captured(feed))).collect())
+        let of_apps = self.apps_of(instance).map(|app| {
+            (app.spec.feed_name(), CapturedFeed { tables: app.spec.table_filter(), is_sent: false })
+        });
+        CapturedFeeds(
+            self.feeds_from(instance)
+                .map(|feed| (feed.name.clone(), captured(feed)))
+                .chain(of_apps)
+                .collect(),
+        )
     }
 
     /// Returns a reader's view of the feed. `narrowed` restricts it to some of the feed's tables.

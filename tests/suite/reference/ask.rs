@@ -167,6 +167,11 @@ pub fn with(path: &str, value: Value) -> Result<Deployment, ConfigProblem> {
             "sinks.NAME.url = 'kafka://k'\nfeeds.NAME = { from = 'sh.main', tables = ['a.*'], to = 'NAME' }";
         file.extend(feed.parse::<Table>().expect("TOML"));
     }
+    if path.starts_with("apps.") {
+        let app =
+            "apps.NAME = { instances = ['sh.main'], tables.'a.t' = { columns = ['id'], read = 'public' } }";
+        file.extend(app.parse::<Table>().expect("TOML"));
+    }
     let (parents, name) = path.rsplit_once('.').unwrap_or(("", &path));
     let mut table = &mut file;
     for parent in parents.split('.').filter(|part| !part.is_empty()) {

@@ -157,6 +157,7 @@ fn a_default_that_is_written_out_changes_nothing() {
             _ if path.starts_with("homes.") => ("homes.NAME.by", "\"modulo\""),
             _ if path.starts_with("tracing.") => ("tracing.url", "\"http://127.0.0.1:4318\""),
             _ if path.starts_with("sinks.") || path.starts_with("feeds.") => ("feeds.NAME.to", "\"NAME\""),
+            _ if path.starts_with("apps.") => ("apps.NAME.limits", "{}"),
             _ if path.contains(".fuse.") => ("channels.NAME.fuse", "{}"),
             _ if path.contains(".verify.") => ("channels.NAME.verify", "{}"),
             _ if path.contains(".global.") => ("sites.NAME.instances.NAME.global.server_id", "7"),

@@ -126,4 +126,29 @@ pub const SECTIONS: &[(&str, &str)] = &[
         "sinks.NAME.schema_registry",
         "The schema registry of a Kafka sink with the [format `avro`](reference/formats.md#avro).",
     ),
+    (
+        "gateway",
+        "The listener of the [sync gateway](reference/gateway.md), on each node that has a `gateway` address.",
+    ),
+    (
+        "gateway.tls",
+        "HTTPS and HTTP/2 for the `gateway` addresses. Without this section, they use plain HTTP.",
+    ),
+    (
+        "apps.NAME",
+        "An application whose browsers and apps read and write tables through the [sync gateway](reference/gateway.md).",
+    ),
+    (
+        "apps.NAME.tokens",
+        "The JSON Web Tokens that the application accepts. Only a public, read-only application may omit this section.",
+    ),
+    (
+        "apps.NAME.account",
+        "The database account under which the clients' writes run. It is required if a table has a `write` rule.",
+    ),
+    ("apps.NAME.limits", "What the application may use on each node."),
+    (
+        "apps.NAME.tables.NAME",
+        "One table of the application. The second `NAME` is the table with its schema, in quotes, such as `\"shop.todo\"`.",
+    ),
 ];
