@@ -22,6 +22,7 @@
 //! | `offset` | Signs and verifies offsets. |
 //! | `source` | The requests to the database, and their replies. |
 //! | `electric` | The formats of Electric's protocol. |
+//! | `write` | Clients' writes. |
 
 pub mod app;
 pub mod claims;
@@ -42,3 +43,4 @@ pub mod source;
 mod table_window;
 pub mod value;
 pub mod window;
+pub mod write;
