@@ -23,6 +23,7 @@
 //! | `source` | The requests to the database, and their replies. |
 //! | `electric` | The formats of Electric's protocol. |
 //! | `write` | Clients' writes. |
+//! | `tree` | The JSON tree, and the formats of Firebase's protocols. |
 
 pub mod app;
 pub mod claims;
@@ -41,6 +42,7 @@ pub mod rule;
 pub mod shape;
 pub mod source;
 mod table_window;
+pub mod tree;
 pub mod value;
 pub mod window;
 pub mod write;
