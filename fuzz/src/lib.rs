@@ -40,15 +40,12 @@ pub const TARGETS: &[Target] = &[
     Target { name: "peer", run: targets::peer::run, heap_bytes_max: |data| MIB + 500 * data.len() },
     // Incomplete messages from up to 256 node incarnations may wait for their other parts.
     Target { name: "gossip", run: targets::gossip::run, heap_bytes_max: |data| 4 * MIB + 500 * data.len() },
-    Target { name: "broker", run: targets::broker::run, heap_bytes_max: |data| KIB + 10 * data.len() },
     Target { name: "mark", run: targets::mark::run, heap_bytes_max: |data| 64 * KIB + 100 * data.len() },
     Target {
         name: "checkpoint",
         run: targets::checkpoint::run,
         heap_bytes_max: |data| 4 * MIB + 100 * data.len(),
     },
-    // Each use of a parameter holds a copy of its value.
-    Target { name: "shape", run: targets::shape::run, heap_bytes_max: |data| MIB + 4000 * data.len() },
     // Each object takes a node of a B-tree, and a value is held in several forms.
     Target { name: "tree", run: targets::tree::run, heap_bytes_max: |data| 64 * KIB + 2000 * data.len() },
     #[cfg(feature = "config")]

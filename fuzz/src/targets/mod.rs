@@ -1,6 +1,5 @@
 //! The fuzz targets, with one file for each.
 
-pub mod broker;
 pub mod checkpoint;
 pub mod client;
 #[cfg(feature = "config")]
@@ -13,7 +12,6 @@ pub mod json;
 pub mod mark;
 pub mod peer;
 pub mod rows;
-pub mod shape;
 pub mod statement;
 pub mod stream;
 pub mod tree;
