@@ -5,7 +5,7 @@
 //! workload, so that each run starts from the same state. [`native`] and [`weft`] catch up with it, and
 //! [`comparison`] compares the two.
 //!
-//! [`binlog`], [`capture`], [`copy`], [`feed`], [`two_ways`], [`foreign_keys`], [`latency_comparison`], [`scale`],
+//! [`binlog`], [`capture`], [`copy`], [`feed`], [`gateway`], [`two_ways`], [`foreign_keys`], [`latency_comparison`], [`scale`],
 //! [`traffic`], [`global`] and [`distance`] measure Weft's other performance targets. [`report`] and [`plot`] print the
 //! results.
 
@@ -18,6 +18,7 @@ pub mod distance;
 pub mod feed;
 pub mod figures;
 pub mod foreign_keys;
+pub mod gateway;
 pub mod global;
 pub mod latency;
 pub mod latency_comparison;

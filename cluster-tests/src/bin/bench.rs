@@ -13,8 +13,8 @@ use cluster_tests::bench::global::GlobalBench;
 use cluster_tests::bench::prepared::Prepared;
 use cluster_tests::bench::report::Report;
 use cluster_tests::bench::{
-    binlog, capture, copy, distance, feed, foreign_keys, latency_comparison, readers, scale, traffic,
-    two_ways,
+    binlog, capture, copy, distance, feed, foreign_keys, gateway, latency_comparison, readers, scale,
+    traffic, two_ways,
 };
 use cluster_tests::servers::Flavour;
 
@@ -40,6 +40,8 @@ enum BenchPart {
     Copy,
     /// Changes as lines of JSON, against Debezium; their delay; into Kafka.
     Feed,
+    /// The sync gateway on MariaDB: latency, first sync, writes, fan-out, many listeners and idle connections.
+    Gateway,
     /// What readers of a feed cost a channel.
     Readers,
     /// A replica that reads from the binlog server, against one that reads from the database.
@@ -199,6 +201,7 @@ async fn measure(args: &BenchArgs, part: BenchPart, flavour: Flavour, report: &m
         BenchPart::Tables => scale::tables(flavour, percent, rounds).await,
         // What these show does not depend on the flavour, and MariaDB is quick to fill and to network.
         BenchPart::Ledger if flavour == Flavour::MariaDb => scale::ledger(percent).await,
+        BenchPart::Gateway if flavour == Flavour::MariaDb => gateway::measure(percent, rounds).await,
         BenchPart::Distance if flavour == Flavour::MariaDb => distance::measure(percent, rounds).await,
         _ => Vec::new(),
     });

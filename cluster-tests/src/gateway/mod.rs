@@ -1,7 +1,9 @@
 //! Starts sites whose nodes run the sync gateway, for tests and benchmarks. Every gateway listens on 127.0.0.1.
 
+mod deliveries;
 mod round_robin;
 mod scripts;
+mod socket;
 mod tokens;
 
 use std::fs::{self, Permissions};
@@ -14,7 +16,9 @@ use crate::ports::Port;
 use crate::servers::{Flavour, Server, ServerOptions};
 use crate::wait::wait_until;
 
+pub use deliveries::{Audience, ITEM_RULES, ITEM_TABLE};
 pub use round_robin::RoundRobin;
+pub use socket::TreeSocket;
 pub use tokens::{token, unix_seconds};
 
 const SITES: [&str; 2] = ["sh", "bj"];
