@@ -533,3 +533,67 @@ groups:
             Run `weft instance replicas {{ $labels.database }}` to see which client it is. The client reads slowly, or
             started from an old position. It does not delay other clients, but it will be refused once the files that it
             needs have been deleted from the archive.
+
+  - name: weft-global-binlogs
+    rules:
+      - alert: WeftGlobalLogStalled
+        expr: weft_global_stalled > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The global binlog {{ $labels.database }} is stalled"
+          runbook: >-
+            Run `weft instance show {{ $labels.database }}`. It names the member, the XA transaction or the table that
+            the log waits for. Readers of the log receive nothing new in the meantime.
+            See docs/reference/global-binlog.md.
+
+      - alert: WeftGlobalTableOmitted
+        expr: weft_global_omitted_tables > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The global binlog {{ $labels.database }} leaves out the rows of {{ $value }} of its tables"
+          runbook: >-
+            Run `weft instance show {{ $labels.database }}`, and finish the schema change on the shards that it lists.
+            Then reload the table at every reader of the log.
+            See docs/reference/global-binlog.md.
+
+      - alert: WeftGlobalPartialXa
+        expr: increase(weft_global_partial_xa_transactions_total[15m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "An XA transaction of {{ $labels.database }} was committed at one member and rolled back at another"
+          runbook: >-
+            The shards themselves now hold a part of the transaction, and so does the log. The node's log names the XA id.
+            Correct the rows at the shards, and check the application's transaction coordinator.
+            See docs/reference/global-binlog.md.
+
+      - alert: WeftGlobalLogNotMerged
+        expr: max by (database) (weft_global_merging) == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "No node merges the global binlog {{ $labels.database }}"
+          runbook: >-
+            Run `weft status`, and check that a majority of the nodes of its site is running.
+            See docs/reference/global-binlog.md.
+
+      - alert: WeftGlobalMemberBehind
+        expr: weft_global_member_lag_seconds > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The global binlog {{ $labels.database }} is {{ $value | humanizeDuration }} behind {{ $labels.member }}"
+          runbook: >-
+            Run `weft instance show {{ $labels.member }}` to see whether the member's binlog is being read.
+            See docs/reference/global-binlog.md.
+
+      - alert: WeftGlobalSchemaChangeUnfinished
+        expr: max by (database) (weft_global_unfinished_schema_changes) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "A schema change has not reached all shards of {{ $labels.database }} after an hour"
+          runbook: >-
+            Run `weft instance show {{ $labels.database }}`, and run the change on the shards that it lists. Dumps and
+            snapshots do not start until then.
+            See docs/reference/global-binlog.md.

@@ -650,3 +650,38 @@ tests:
         exp_samples:
           - labels: 'ALERTS{alertname="WeftMisroutedWrites", alertstate="firing", severity="warning", database="sh.main", map="users", kind="misrouted"}'
             value: 1
+
+  - name: each problem of a global binlog fires an alert
+    interval: 1m
+    input_series:
+      - series: 'weft_global_stalled{database="sh.all", instance="sh-1"}'
+        values: "0x4 1x70"
+      - series: 'weft_global_omitted_tables{database="sh.all", instance="sh-1"}'
+        values: "0x4 1x70"
+      - series: 'weft_global_partial_xa_transactions_total{database="sh.all", instance="sh-1"}'
+        values: "0x60 1x14"
+      - series: 'weft_global_merging{database="sh.all", instance="sh-1"}'
+        values: "1x4 0x70"
+      - series: 'weft_global_member_lag_seconds{database="sh.all", instance="sh-1", member="sh.s1"}'
+        values: "0x4 90x70"
+      - series: 'weft_global_unfinished_schema_changes{database="sh.all", instance="sh-1"}'
+        values: "1x74"
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 3m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 65m
+        exp_samples:
+          - labels: 'ALERTS{alertname="WeftGlobalLogStalled", alertstate="firing", severity="critical", database="sh.all", instance="sh-1"}'
+            value: 1
+          - labels: 'ALERTS{alertname="WeftGlobalTableOmitted", alertstate="firing", severity="critical", database="sh.all", instance="sh-1"}'
+            value: 1
+          - labels: 'ALERTS{alertname="WeftGlobalPartialXa", alertstate="firing", severity="critical", database="sh.all", instance="sh-1"}'
+            value: 1
+          - labels: 'ALERTS{alertname="WeftGlobalLogNotMerged", alertstate="firing", severity="warning", database="sh.all"}'
+            value: 1
+          - labels: 'ALERTS{alertname="WeftGlobalMemberBehind", alertstate="firing", severity="warning", database="sh.all", instance="sh-1", member="sh.s1"}'
+            value: 1
+          - labels: 'ALERTS{alertname="WeftGlobalSchemaChangeUnfinished", alertstate="firing", severity="warning", database="sh.all"}'
+            value: 1

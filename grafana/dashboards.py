@@ -447,6 +447,45 @@ def gateway():
     ])
 
 
+def global_binlog():
+    of = '{database=~"$database"}'
+
+    def rate(metric, legend="{{database}}"):
+        return (f"sum by (database) (rate({metric}{of}[$__rate_interval]))", legend)
+
+    return dashboard("global", "The state, lag and throughput of each global binlog.",
+                     [variable("database", "Global instance", "weft_global_merging")], [
+        (4, [
+            stat("Stalled logs", "Run `weft instance show` to see what a log waits for.", f"sum(weft_global_stalled{of})"),
+            stat("Highest lag", "Behind any member.", f"max(weft_global_member_lag_seconds{of})", "s", LAG_STEPS),
+            stat("Unfinished schema changes", "Merged tables whose shards differ.",
+                 f"sum(weft_global_unfinished_schema_changes{of})", steps=((None, GREEN), (1, YELLOW))),
+            stat("Omitted tables", "Their rows are left out of the log after a skip.", f"sum(weft_global_omitted_tables{of})"),
+        ]),
+        (5, [
+            timeline("Merging node", "One node of the site merges each log.", f"weft_global_merging{of}",
+                     "{{database}} at {{instance}}", {0: ("standby", BLUE), 1: ("merging", GREEN)}),
+        ]),
+        (8, [
+            graph("Lag behind each member", "An XA transaction waits for the slowest member.",
+                  [(f"max by (database, member) (weft_global_member_lag_seconds{of})", "{{database}}: {{member}}")], "s", limit=60),
+            graph("Transactions per second", "The XA transactions are a part of all transactions.",
+                  [rate("weft_global_transactions_total"), rate("weft_global_xa_transactions_total", "{{database}}: XA")]),
+            graph("Rows per second", "Row changes that were written to the log.", [rate("weft_global_rows_total")]),
+        ]),
+        (8, [
+            graph("Rare events", "A partial XA transaction was committed at one member and rolled back at another.", [
+                (f"sum by (database) (increase(weft_global_{metric}_total{of}[$__rate_interval]))", "{{database}}: " + legend)
+                for metric, legend in [("statements", "DDL"), ("omitted_transactions", "omitted"),
+                                       ("partial_xa_transactions", "partial XA"), ("inexact_transactions", "inexact")]
+            ]),
+            graph("Lag of the slowest client", "By node. Run `weft instance replicas` to see which client it is.",
+                  [(f"weft_archive_replica_lag_seconds{of} and on (database) weft_global_merging", "{{database}} at {{instance}}")],
+                  "s", limit=300),
+        ]),
+    ])
+
+
 def node():
     of = '{instance=~"$instance"}'
     clock = f"weft_node_clock_timestamp_seconds{of}"

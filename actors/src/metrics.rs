@@ -215,6 +215,31 @@ declare! {
         "Bytes of binlog events sent to clients of this node's archive.";
     ARCHIVE_REFUSALS = Counter "weft_archive_refused_dumps_total" ["database"]
         "Binlog dumps that ended with error 1236, which stops a replica until an operator intervenes.";
+    GLOBAL_MERGING = Gauge "weft_global_merging" ["database"]
+        "1 on the node that merges the global binlog, otherwise 0.";
+    GLOBAL_STALLED = Gauge "weft_global_stalled" ["database"]
+        "1 if the global binlog has been waiting for a member, an XA transaction or a schema change for 10 seconds, \
+         otherwise 0.";
+    GLOBAL_MEMBER_LAG = Gauge "weft_global_member_lag_seconds" ["database", "member"]
+        "How far the global binlog is behind a member.";
+    GLOBAL_UNFINISHED = Gauge "weft_global_unfinished_schema_changes" ["database"]
+        "Merged tables with a schema change that has not reached all of their shards.";
+    GLOBAL_OMITTED_TABLES = Gauge "weft_global_omitted_tables" ["database"]
+        "Merged tables whose rows are left out of the global binlog after a skip.";
+    GLOBAL_TRANSACTIONS = Counter "weft_global_transactions_total" ["database"]
+        "Transactions with rows that were written to the global binlog, including XA transactions.";
+    GLOBAL_XA_TRANSACTIONS = Counter "weft_global_xa_transactions_total" ["database"]
+        "XA transactions that were written to the global binlog.";
+    GLOBAL_ROWS = Counter "weft_global_rows_total" ["database"]
+        "Row changes that were written to the global binlog.";
+    GLOBAL_STATEMENTS = Counter "weft_global_statements_total" ["database"]
+        "DDL statements that were written to the global binlog.";
+    GLOBAL_OMITTED = Counter "weft_global_omitted_transactions_total" ["database"]
+        "Transactions that were left out of the global binlog, because they wrote to weft.omit.";
+    GLOBAL_PARTIAL_XA = Counter "weft_global_partial_xa_transactions_total" ["database"]
+        "XA transactions of which one branch was committed and another was rolled back.";
+    GLOBAL_INEXACT = Counter "weft_global_inexact_transactions_total" ["database"]
+        "Merged transactions for which a member's binlog may not show everything that they wrote.";
     ADMIN_DENIED = Counter "weft_admin_denied_requests_total" ["reason"]
         "Requests to the admin address that were denied, by reason: credentials, page (sent by a page of \
          another web site), role.";
@@ -346,7 +371,7 @@ mod tests {
         let stages = [
             "node", "binlog", "stamp", "ledger", "buffer", "link", "broker", "gossip", "site", "channel",
             "shard", "referee", "trace", "verify", "repair", "copy", "feed", "archive", "admin", "home",
-            "orphans",
+            "orphans", "global",
         ];
         let mut seen = HashSet::new();
         for metric in ALL {

@@ -93,7 +93,7 @@ fn grafana_takes_the_dashboards() {
     }
     let mut judge = Judge { folder, compiler: Compiler::new(), schemas: Schemas::new() };
     let all = dashboards();
-    assert_eq!(all.len(), 6);
+    assert_eq!(all.len(), 7);
     for (file, dashboard) in &all {
         judge.accepts("dashboard", "Dashboard", dashboard, file);
         for panel in list(&dashboard["panels"]) {

@@ -22,6 +22,9 @@ const FEED: &str =
 const APP_TABLE: &str =
     "[apps.shop.tables.'shop.t']\ncolumns = ['id', 'site']\nread = 'public'\nwrite = 'site = $site'\n";
 
+/// A global binlog with one member has all the metrics of one with many.
+const GLOBAL: &str = "[sites.sh.instances.all]\nbinlog = {}\nglobal = { members = ['sh.main'], tables = ['shop.*'], server_id = 7700 }\n";
+
 /// A Prometheus with the project's scrape configuration and alert rules, over the nodes of a test.
 struct Prometheus {
     port: Port,
@@ -128,7 +131,7 @@ async fn every_panel_has_an_answer_and_sites_that_differ_wake_somebody() {
     );
     let tables = "CREATE DATABASE shop; USE shop; CREATE TABLE t (id INT PRIMARY KEY, site INT); CREATE TABLE u LIKE t";
     let mut world = GatewayPlan { sites: 2, ..GatewayPlan::new(tables, APP_TABLE) }.prepare().await;
-    world.edit_config(|text| text.replace(BOTH_WAYS, &format!("{asking}{FEED}")));
+    world.edit_config(|text| text.replace(BOTH_WAYS, &format!("{asking}{FEED}{GLOBAL}")));
     world.start_nodes().await;
     let pair =
         Pair { sh: world.servers.remove(0), bj: world.servers.remove(0), deployment: world.deployment };

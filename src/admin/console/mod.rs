@@ -66,6 +66,7 @@ const ASSETS: &[Asset] = &assets! {
     "propose.js": SCRIPT,
     "node.js": SCRIPT,
     "instance.js": SCRIPT,
+    "global.js": SCRIPT,
     "conflicts.js": SCRIPT,
     "verify.js": SCRIPT,
     "audit.js": SCRIPT,

@@ -4,6 +4,8 @@ import { duration, many, sentence, some } from "./format.js";
 
 /** A direction, sink or reader with more lag than this, in milliseconds, gets a warning. */
 const LAG_MAX_MS = 30_000;
+/** A global binlog that has waited for this many seconds is stalled. */
+const STALLED_AFTER_S = 10;
 
 export const isHeard = (report, direction) => report.nodes.some((node) => node.id === direction.node && node.alive);
 
@@ -24,6 +26,9 @@ export function troubleOf(report, instance) {
   return { state: "is unavailable", reason, code };
 }
 
+/** The state of a global instance's log, if a reachable node merges it. */
+export const mergerOf = (report, instance) => (report.archives ?? []).filter((one) => one.instance === instance && one.global).map((one) => one.global).sort((a, b) => b.term - a.term)[0];
+
 /** The directions of a channel, those that start at this site first. */
 export function directionsOf(report, name) {
   const isOurs = (one) => one.from.startsWith(`${report.site}.`);
@@ -41,7 +46,7 @@ export function sites(report) {
   names.sort((a, b) => (b === report.site) - (a === report.site) || a.localeCompare(b));
   return names.map((name) => {
     const nodes = report.nodes.filter((node) => node.site === name).sort((a, b) => a.id.localeCompare(b.id));
-    const instances = [...new Set([...report.sources.map((one) => one.instance), ...report.channels.flatMap((one) => [one.from, one.to])])];
+    const instances = [...new Set([...report.sources.map((one) => one.instance), ...(report.archives ?? []).map((one) => one.instance), ...report.channels.flatMap((one) => [one.from, one.to])])];
     return {
       name,
       nodes,
@@ -83,6 +88,7 @@ export function findings(report, copies = []) {
   const found = [
     sites(report).flatMap((site) => site.instances).map(ofInstance),
     [...new Set(report.channels.map((one) => one.name))].flatMap((channel) => dataFindings(report, channel)),
+    sites(report).flatMap((site) => site.instances).flatMap((instance) => ofGlobal(report, instance)),
     copies.map(ofCopy),
     report.channels.filter((one) => !away.includes(one.to)).map((one) => ofDirection(report, one, away, copies)),
     report.channels.map(({ name, verify }) => verify?.load_needed && finding("note", `Continuous comparison of ${name} is behind schedule`, `To finish in time, set verify.load = "${verify.load_needed}%".`, pageOf("channel", name))),
@@ -107,6 +113,14 @@ export function dataFindings(report, channel) {
     different.length > 0 && finding("bad", `The sites of ${channel} differ in ${some(names(different))}`, `${some([...new Set(different.map(detail))])}. Compare the channel to see and repair the rows.`, link, names(different).length),
     unverified.length > 0 && finding("warn", `Unverified in ${channel}: ${some(names(unverified))}`, `${reasons.join(" ")} The sites may differ until a comparison finds them equal.`, link, names(unverified).length),
   ].filter(Boolean);
+}
+
+function ofGlobal(report, instance) {
+  const { wait, unfinished = [] } = mergerOf(report, instance) ?? {};
+  const link = pageOf("instance", instance);
+  const ofChange = ({ table, what, is_omitted: isOmitted }) =>
+    isOmitted ? finding("bad", `${instance} leaves out the rows of ${table}`, "Its shards have different definitions.", link) : finding("note", `A schema change of ${table} has not reached all shards of ${instance}`, what, link);
+  return [wait && wait.since_s >= STALLED_AFTER_S && explained("bad", `The global binlog ${instance} is stalled`, wait, link), ...unfinished.map(ofChange)];
 }
 
 /** A copy that cannot finish without an operator. */

@@ -6,7 +6,7 @@ import { keepAsking } from "./asking.js";
 import { refusal } from "./dialogs.js";
 import { h } from "./dom.js";
 import { bytes, count, duration, many } from "./format.js";
-import { directionsOf, feedsOf, findings, lagOf, nodeState, roleOf, sites, stateOf, troubleOf } from "./health.js";
+import { directionsOf, feedsOf, findings, lagOf, mergerOf, nodeState, roleOf, sites, stateOf, troubleOf } from "./health.js";
 import { held } from "./held.js";
 import { summary } from "./homes.js";
 import { lags, live, rate, route } from "./live.js";
@@ -156,12 +156,13 @@ function instance(report, name) {
   const master = copies.find((one) => one.role === "master" && heard(one));
   const trouble = troubleOf(report, name);
   const captured = master && [trouble ? `lag ${duration(master.lag_ms)}` : `read by ${master.node}, lag ${duration(master.lag_ms)}`, `${bytes(master.buffer_bytes)} buffered`];
+  const merger = mergerOf(report, name);
   const others = copies.filter((one) => one !== master && heard(one)).length;
   return h(
     "div",
     { class: "instance", key: name },
     h("strong", null, h("a", { href: `#/instance/${encodeURIComponent(name)}` }, name)),
     trouble && [" ", tag("stopped", trouble.state.replace("is ", ""))],
-    h("p", null, captured ? captured.join(" \u00b7 ") : copies.length ? "no node is reading the binlog" : "only receives changes", others > 0 && ` \u00b7 ${many(others, "standby node")}`),
+    h("p", null, merger ? `global binlog of ${many(merger.members.length, "member")}, merged by ${merger.node}` : captured ? captured.join(" \u00b7 ") : copies.length ? "no node is reading the binlog" : "only receives changes", others > 0 && ` \u00b7 ${many(others, "standby node")}`),
   );
 }
