@@ -355,6 +355,26 @@ declare! {
         "Configured time within which a round of continuous verification should finish.";
     VERIFY_LOAD_NEEDED = Gauge "weft_verify_load_needed_ratio" ["channel"]
         "Load at which a round of continuous verification would finish in time. NaN if it already does.";
+    GATEWAY_READY = Gauge "weft_gateway_ready" ["app"]
+        "1 if this node's gateway receives the application's changes and can serve its clients, otherwise 0.";
+    GATEWAY_SUBSCRIPTIONS = Gauge "weft_gateway_subscriptions" ["app"]
+        "Shape requests and listeners of the tree that are open at this node.";
+    GATEWAY_LAG = Gauge "weft_gateway_lag_seconds" ["app"]
+        "How long after their commit changes reach the application's window, beyond the first second.";
+    GATEWAY_WINDOW = Gauge "weft_gateway_window_bytes" ["app"]
+        "Estimated memory of the recent changes that this node keeps for the application.";
+    GATEWAY_BROKEN_TABLES = Gauge "weft_gateway_broken_tables" ["app"]
+        "Tables that are not served, because they are missing or do not match the configured columns and rules.";
+    GATEWAY_SNAPSHOTS = Counter "weft_gateway_snapshots_total" ["app"]
+        "Snapshots that were started for clients and for membership subqueries.";
+    GATEWAY_RESETS = Counter "weft_gateway_resets_total" ["app", "reason"]
+        "Times that a client needed a new snapshot, by reason: offset, rules, schema, evicted, backlog, history.";
+    GATEWAY_DELIVERED = Counter "weft_gateway_changes_delivered_total" ["app"]
+        "Row changes that were sent to clients, without the rows of snapshots.";
+    GATEWAY_CONNECTIONS = Gauge "weft_gateway_connections" ["app", "kind"]
+        "Open connections of the tree, by kind: websocket, event_stream.";
+    GATEWAY_SLOW_CLIENTS = Counter "weft_gateway_slow_clients_closed_total" ["app"]
+        "Connections that were closed because their clients did not read their messages.";
     VERIFY_END = Gauge "weft_verify_end_timestamp_seconds" ["channel", "source", "target"]
         "Time at which `weft verify --admin` last reported its result to this node, in seconds since the \
          Unix epoch.";
@@ -371,7 +391,7 @@ mod tests {
         let stages = [
             "node", "binlog", "stamp", "ledger", "buffer", "link", "broker", "gossip", "site", "channel",
             "shard", "referee", "trace", "verify", "repair", "copy", "feed", "archive", "admin", "home",
-            "orphans", "global",
+            "orphans", "gateway", "global",
         ];
         let mut seen = HashSet::new();
         for metric in ALL {

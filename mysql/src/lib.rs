@@ -34,6 +34,7 @@ mod locate;
 pub mod member_tables;
 pub mod migrations;
 pub mod objects;
+mod parameters;
 pub mod probe;
 pub mod removed_channel;
 pub mod replicas;

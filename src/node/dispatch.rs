@@ -17,7 +17,6 @@ use crate::node::operators::insights::TablesRequest;
 use crate::node::operators::instances::InstanceQuery;
 use crate::node::operators::migrations::MigrationRequest;
 use crate::node::operators::switchover::SwitchoverRequest;
-use crate::node::peers::global::GlobalRequest;
 use crate::node::peers::keys::{self, GossipKeys};
 use crate::node::rpc::{RequestKind, serve};
 use crate::node::view::status::NodeState;
@@ -68,9 +67,6 @@ impl CallHandler for RequestDispatcher {
                 RequestKind::Barriers => {
                     serve(own, payload, |asked| repairs.sites.router.route::<BarrierRequest>(asked)).await
                 }
-                RequestKind::Globals => {
-                    serve(own, payload, |asked| instances.0.route::<GlobalRequest>(asked)).await
-                }
                 RequestKind::Copies => {
                     serve(own, payload, |asked| repairs.sites.router.route::<CopyRequest>(asked)).await
                 }
@@ -78,7 +74,6 @@ impl CallHandler for RequestDispatcher {
                 RequestKind::FeedLines => serve(own, payload, |asked| feeds.relays.answer(asked)).await,
                 RequestKind::FeedOrders => serve(own, payload, |asked| feeds.orders.route(asked)).await,
                 RequestKind::Archives => serve(own, payload, |asked| archives.answer(asked)).await,
-                RequestKind::GlobalLogs => serve(own, payload, |asked| archives.answer_merger(asked)).await,
                 RequestKind::Settings => serve(own, payload, |asked| settings.answer(asked)).await,
                 RequestKind::Trials => serve(own, payload, |asked| settings.trial.answer(asked)).await,
                 RequestKind::ReusingTrials => {

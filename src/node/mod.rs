@@ -10,6 +10,7 @@
 //! | `neighbours` | The addresses of the other nodes, and which instances they serve. |
 //! | `serving` | Builds the replicators, directions and conflict resolvers of this site. |
 //! | `runtime` | Everything that depends on the configuration. It is rebuilt for each one. |
+//! | `app_source` | Reads the database for the sync gateways of the site. |
 //! | `peers` | Joins the cluster, and forwards requests to the node that serves an instance. |
 //! | `configuration` | Changes the configuration of all nodes. |
 //! | `node_metrics` | Metrics that are measured at each scrape, or reported by a command. |
@@ -26,6 +27,7 @@
 //! | `dispatch` | Dispatches the requests of other nodes. |
 
 mod alerting;
+mod app_source;
 mod archive;
 mod auto_increment;
 mod configuration;

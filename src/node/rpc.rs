@@ -58,8 +58,6 @@ pub enum RequestKind {
     FeedOrders = b'q',
     /// Bytes of an archive, for a node that copies it.
     Archives = b'b',
-    /// The requests of a global binlog's merger.
-    GlobalLogs = b'G',
     /// Approvals of migrations, and the details of held tables.
     Migrations = b'M',
     /// Home maps and their moves.
@@ -68,14 +66,12 @@ pub enum RequestKind {
     Switchovers = b'S',
     /// Positions and watermarks, for a barrier.
     Barriers = b'W',
-    /// Waiting for a global binlog, and skipping what it waits for.
-    Globals = b'L',
     /// Table definitions, snapshot pages and fences for the sync gateway.
     Apps = b'A',
 }
 
 impl RequestKind {
-    const ALL: [RequestKind; 29] = [
+    const ALL: [RequestKind; 27] = [
         RequestKind::Group,
         RequestKind::Orders,
         RequestKind::Conflicts,
@@ -98,12 +94,10 @@ impl RequestKind {
         RequestKind::FeedLines,
         RequestKind::FeedOrders,
         RequestKind::Archives,
-        RequestKind::GlobalLogs,
         RequestKind::Migrations,
         RequestKind::Homes,
         RequestKind::Switchovers,
         RequestKind::Barriers,
-        RequestKind::Globals,
         RequestKind::Apps,
     ];
 

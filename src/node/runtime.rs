@@ -29,6 +29,7 @@ use crate::node::serving::traces::Traces;
 use crate::node::serving::{direction, resolver};
 use crate::watch::marks::InstanceMarks;
 use crate::watch::report::WatchReport;
+use weft_mysql::apply::table_session::shape_sessions::ShapeSessions;
 use weft_mysql::binlog_end::BinlogEndReader;
 use weft_mysql::migrations::MigrationStore;
 use weft_mysql::servers::Servers;
@@ -66,6 +67,8 @@ pub struct Runtime {
     pub homes: BTreeMap<String, LocalMap>,
     /// By instance: asks its primary where the binlog ends.
     pub binlog_ends: BTreeMap<String, BinlogEndReader>,
+    /// By application: the sessions that read its snapshots while this node serves its instance.
+    pub shape_sessions: BTreeMap<String, ShapeSessions>,
     /// By instance of a two-way channel: its fence, and the switchover to it.
     pub switchovers: BTreeMap<String, SwitchoverSlot>,
     /// The copy jobs of each direction into this site.
@@ -103,6 +106,7 @@ impl Runtime {
             migrations: BTreeMap::new(),
             homes: BTreeMap::new(),
             binlog_ends: BTreeMap::new(),
+            shape_sessions: BTreeMap::new(),
             switchovers: BTreeMap::new(),
             job_lists: Vec::new(),
             sinks: BTreeMap::new(),
@@ -169,7 +173,13 @@ impl Runtime {
         let switchovers = opened.iter().filter(|one| is_two_way(&one.captured.name)).map(|one| {
             (one.captured.name.clone(), SwitchoverSlot::new(one.captured.args.clone(), one.servers.clone()))
         });
+        let shape_sessions = deployment.apps_at(&node.site).filter_map(|(app, instance)| {
+            let sessions =
+                ShapeSessions::new(instance, servers.get(instance)?.clone(), app.spec.limits.sessions / 2);
+            Some((app.spec.name.clone(), sessions))
+        });
         Ok(Runtime {
+            shape_sessions: shape_sessions.collect(),
             switchovers: switchovers.collect(),
             workers,
             marks: servers.iter().map(marks).collect(),

@@ -89,6 +89,17 @@ impl PackedTable {
         Ok(PackedTable { shape, map, table, key, flavour: head.flavour })
     }
 
+    /// The same table with only some of its columns. It serves only for [`Self::printed`] and [`Self::row_image`].
+    pub fn narrowed(&self, table: TableVersion) -> PackedTable {
+        PackedTable {
+            shape: self.shape.clone(),
+            map: Vec::new(),
+            table,
+            key: Vec::new(),
+            flavour: self.flavour,
+        }
+    }
+
     /// Whether the server orders the column inconsistently, so that its index, a sort and a comparison can
     /// disagree.
     pub fn is_misordered(&self, column: &Column) -> bool {

@@ -6,6 +6,7 @@
 //! | `create` | Creates tables, and renames old ones out of the way. |
 //! | `chunks` | Reads a table in primary key order. |
 //! | `snapshot` | Reads a table that has no key. |
+//! | `shape_pages`, `shape_sessions` | Read the snapshots of the sync gateway. |
 //! | `jobs` | Stores copy jobs in `weft.copy`. |
 //! | `port` | Implements the copier's port. |
 //! | `restate` | Logs the current rows again, for a repair. |
@@ -17,6 +18,8 @@ mod inspect;
 mod jobs;
 mod port;
 pub mod restate;
+mod shape_pages;
+pub mod shape_sessions;
 mod snapshot;
 mod verify_progress;
 

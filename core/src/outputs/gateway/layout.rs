@@ -48,8 +48,11 @@ pub struct TableLayout {
     pub(super) indexed: Vec<usize>,
     /// For each column, its index in the whole table.
     pub(super) sources: Vec<usize>,
-    /// See [`signature`].
-    pub signature: u64,
+    /// A digest of how rows are compared and identified. The binlog and the server give the same one, unless DDL was
+    /// not logged.
+    pub(super) signature: u64,
+    /// See [`definition`].
+    pub(super) definition: u64,
 }
 
 impl TableLayout {
@@ -102,8 +105,17 @@ impl TableLayout {
             if is_json(at) { WireType::Json } else { WireType::of(column, key.contains(&at)) }
         };
         let types = version.columns.iter().enumerate().map(wire).collect();
-        let signature = signature(&version);
-        Ok(TableLayout { number, version, exposed: exposed_count, types, indexed, sources, signature })
+        let (signature, definition) = (signature(&version), definition(&version));
+        Ok(TableLayout {
+            number,
+            version,
+            exposed: exposed_count,
+            types,
+            indexed,
+            sources,
+            signature,
+            definition,
+        })
     }
 
     /// The indexes of the primary key's columns, in key order.
@@ -142,9 +154,16 @@ pub fn narrow(whole: &TableVersion, names: &[String]) -> Result<(TableVersion, V
     Ok((version, sources))
 }
 
-/// A digest of what decides how a narrowed table's rows are compared and identified. It reveals DDL that was not
-/// logged.
-pub fn signature(version: &TableVersion) -> u64 {
+/// A digest of everything that decides how the values of a [narrowed](narrow) table are stored.
+pub fn definition(version: &TableVersion) -> u64 {
+    let mut text = format!("{}{:?}", version.name.quoted(), version.primary_key);
+    for Column { name, type_code, meta, unsigned, collation, column_type, labels, .. } in &version.columns {
+        text += &format!("{:?}", (name, type_code, meta, unsigned, collation, column_type, labels));
+    }
+    xxh3_64(text.as_bytes())
+}
+
+fn signature(version: &TableVersion) -> u64 {
     let kind = |column: &Column| (real_type(column.type_code, column.meta), column.text_collation());
     let kinds: Vec<_> = version.columns.iter().map(kind).collect();
     xxh3_64(format!("{kinds:?}{:?}", version.primary_key).as_bytes())

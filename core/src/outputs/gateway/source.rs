@@ -8,7 +8,7 @@ use rkyv::util::AlignedVec;
 use rkyv::{Archive, Deserialize, Serialize};
 
 use super::condition::SqlCondition;
-use super::layout::{TableLayout, signature};
+use super::layout::TableLayout;
 use super::offset::PageCursor;
 use super::row::ShapeRow;
 use super::shape::Shape;
@@ -38,6 +38,8 @@ pub enum SourceRequest {
 pub struct PageQuery {
     pub table: TableName,
     pub columns: Vec<String>,
+    /// The [digest](super::layout::definition) that the table must have when it is reduced to these columns.
+    pub definition: u64,
     pub condition: SqlCondition,
     pub after: Option<PageCursor>,
 }
@@ -46,7 +48,13 @@ impl PageQuery {
     pub fn new(shape: &Shape, after: Option<PageCursor>) -> PageQuery {
         let version = &shape.layout.version;
         let columns = version.columns.iter().map(|column| column.name.clone()).collect();
-        PageQuery { table: version.name.clone(), columns, condition: shape.sql(), after }
+        PageQuery {
+            table: version.name.clone(),
+            columns,
+            definition: shape.layout.definition,
+            condition: shape.sql(),
+            after,
+        }
     }
 }
 
@@ -62,7 +70,7 @@ pub enum SourceContent {
     Nothing,
     Description(TableDescription),
     Page(PageRows),
-    /// The table, its key or a column does not exist. The text is for operators.
+    /// The table does not exist, or no longer has the definition that a page was asked for. The text is for operators.
     Missing(String),
 }
 
@@ -77,8 +85,6 @@ pub struct TableDescription {
 
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq)]
 pub struct PageRows {
-    /// The table, reduced to the columns of the query.
-    pub version: TableVersion,
     /// The row images, one after the other.
     pub images: Vec<u8>,
     /// `None` if these are the last rows.
@@ -86,18 +92,11 @@ pub struct PageRows {
 }
 
 impl PageRows {
-    /// Returns `None` if the server's table no longer has this layout.
+    /// Returns `None` if the images do not have this layout.
     pub fn rows(&self, layout: &Arc<TableLayout>) -> Option<Vec<Arc<ShapeRow>>> {
-        let same_sizes = || {
-            let mut pairs = self.version.columns.iter().zip(&layout.version.columns);
-            pairs.all(|(own, known)| (own.meta, own.unsigned) == (known.meta, known.unsigned))
-        };
-        if signature(&self.version) != layout.signature || !same_sizes() {
-            return None;
-        }
         let (mut rows, mut rest) = (Vec::new(), &self.images[..]);
         while !rest.is_empty() {
-            let (image, later) = rest.split_at(image_len(&self.version.columns, rest).ok()?);
+            let (image, later) = rest.split_at(image_len(&layout.version.columns, rest).ok()?);
             rows.push(Arc::new(ShapeRow::new(layout, image.into()).ok()?));
             rest = later;
         }
@@ -116,9 +115,8 @@ impl SourceReply {
         let mut archive = AlignedVec::<16>::new();
         archive.extend_from_slice(packed.strip_prefix(&[REPLY_FORMAT])?);
         rkyv::from_bytes::<SourceReply, Rancor>(&archive).ok().filter(|reply| match &reply.content {
-            SourceContent::Description(TableDescription { version, .. })
-            | SourceContent::Page(PageRows { version, .. }) => version.is_valid(),
-            SourceContent::Nothing | SourceContent::Missing(_) => true,
+            SourceContent::Description(description) => description.version.is_valid(),
+            SourceContent::Nothing | SourceContent::Page(_) | SourceContent::Missing(_) => true,
         })
     }
 }

@@ -22,7 +22,7 @@ const CANDIDATES_MAX: usize = 20 * RESPONSE_CHANGES_MAX;
 pub(super) struct TableWindow {
     /// The table's definition at all positions from the floor on, if it is known.
     pub layout: Option<Arc<TableLayout>>,
-    /// The [signature](super::layout::signature) of the layout and of all changes.
+    /// The signature of the layout and of all changes.
     pub signature: Option<u64>,
     /// Increases with every reset.
     pub generation: u64,

@@ -101,7 +101,7 @@ impl TableSession {
             name.quoted(),
             quote(&table.shape.key_index),
             behind.as_deref().unwrap_or("TRUE"),
-            key_columns(&table).map(|column| sorted(&table, column)).collect::<Vec<_>>().join(","),
+            key_order(&table),
             size.rows
         );
         let cursor = |values: &[Option<Vec<u8>>]| {
@@ -128,7 +128,7 @@ impl TableSession {
 
     /// The condition that a row comes after the cursor, or None if the cursor's values do not fit this key. The values come
     /// from another instance, so they are converted before they go into SQL.
-    fn behind(&self, table: &PackedTable, cursor: &KeyCursor) -> Option<String> {
+    pub(super) fn behind(&self, table: &PackedTable, cursor: &KeyCursor) -> Option<String> {
         let (columns, key) = (&table.table.columns, &table.table.primary_key);
         let mut values = vec![None; columns.len()];
         key.iter().zip(&cursor.values).for_each(|(at, value)| values[usize::from(*at)] = Some(value.clone()));
@@ -141,6 +141,11 @@ impl TableSession {
 
 fn key_columns(table: &PackedTable) -> impl Iterator<Item = &Column> {
     table.table.primary_key.iter().map(|at| &table.table.columns[usize::from(*at)])
+}
+
+/// The list for `ORDER BY` that sorts the rows by their primary key.
+pub(super) fn key_order(table: &PackedTable) -> String {
+    key_columns(table).map(|column| sorted(table, column)).collect::<Vec<_>>().join(",")
 }
 
 /// The expression by which rows are sorted and compared with the cursor.
