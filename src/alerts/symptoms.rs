@@ -60,7 +60,7 @@ const fn series(rule: &'static str, metric: &'static str, test: SeriesTest) -> S
     SeriesRule { rule, metric, only: None, test, of_node: false }
 }
 
-const SERIES_RULES: [SeriesRule; 16] = {
+const SERIES_RULES: [SeriesRule; 17] = {
     use SeriesTest::{AboveZero, Rose};
     let stopped: Option<(&str, &[&str])> = Some(("state", &["stopped"]));
     let minute = Duration::from_secs(60);
@@ -82,6 +82,7 @@ const SERIES_RULES: [SeriesRule; 16] = {
         series("WeftGlobalTableOmitted", metrics::GLOBAL_OMITTED_TABLES.name, AboveZero),
         series("WeftGlobalPartialXa", metrics::GLOBAL_PARTIAL_XA.name, Rose(QUARTER_HOUR)),
         series("WeftTablesUnverified", metrics::VERIFY_UNVERIFIED_TABLES.name, AboveZero),
+        series("WeftGatewayTableUnavailable", metrics::GATEWAY_BROKEN_TABLES.name, AboveZero),
         SeriesRule { only: stopped, ..series(FEED_STOPPED, metrics::FEED_STATE.name, AboveZero) },
         SeriesRule {
             only: Some(("code", &["409", "410", "422"])),
@@ -278,6 +279,7 @@ mod tests {
             sample("weft_global_omitted_tables", &[database], 1.0),
             sample("weft_global_partial_xa_transactions_total", &[database], 1.0),
             sample("weft_orphans_unresolved", &[channel, database], 1.0),
+            sample("weft_gateway_broken_tables", &[("app", "shop")], 1.0),
             sample("weft_feed_state", &[("feed", "f"), ("state", "stopped")], 1.0),
             sample("weft_feed_refusals_total", &[("feed", "f"), ("code", "410")], 1.0),
             sample("weft_feed_refusals_total", &[("feed", "f"), ("code", "503")], 1.0),
