@@ -371,6 +371,10 @@ declare! {
         "Times that a client needed a new snapshot, by reason: offset, rules, schema, evicted, backlog, history.";
     GATEWAY_DELIVERED = Counter "weft_gateway_changes_delivered_total" ["app"]
         "Row changes that were sent to clients, without the rows of snapshots.";
+    GATEWAY_WRITES = Counter "weft_gateway_writes_total" ["app", "outcome"]
+        "Writes of clients, by outcome: ok, rejected, limited, failed. A failed write could not reach the database.";
+    GATEWAY_REFUSALS = Counter "weft_gateway_refusals_total" ["app", "reason"]
+        "HTTP requests that were refused, by reason: connections, origin, unauthorized, forbidden, too_large, limited.";
     GATEWAY_CONNECTIONS = Gauge "weft_gateway_connections" ["app", "kind"]
         "Open connections of the tree, by kind: websocket, event_stream.";
     GATEWAY_SLOW_CLIENTS = Counter "weft_gateway_slow_clients_closed_total" ["app"]

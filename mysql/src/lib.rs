@@ -5,6 +5,7 @@
 //! Sessions are opened by [`connect`](mod@connect), which sets every relevant session variable, so that no
 //! statement depends on a server's defaults.
 
+pub mod app_writes;
 pub mod apply;
 pub mod archive;
 pub mod auto_increment;

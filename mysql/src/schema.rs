@@ -3,6 +3,7 @@
 //! All names compare by bytes (`utf8mb4_bin`), so that two channels whose names differ only in case never
 //! share a row. The tables use InnoDB, so that their rows commit together with the replicated data.
 
+pub mod gateway_clients;
 pub mod homes;
 
 use weft_core::common::tables::TableName;
@@ -374,6 +375,7 @@ pub fn statements() -> impl Iterator<Item = &'static str> {
         .into_iter()
         .chain([LINE, DDL, MIGRATION, SWITCHOVER, VERIFY, UNVERIFIED, CREDIT, ORPHAN, FULLTEXT_GUARD])
         .chain(homes::TABLES)
+        .chain([GATEWAY, gateway_clients::CLIENT])
         .map(|table| table.create);
     [CREATE_SCHEMA].into_iter().chain(tables).chain([COPY])
 }

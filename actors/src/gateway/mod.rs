@@ -7,9 +7,11 @@
 //! | [`reads`] | Keeps an application's window current, opens shapes and takes snapshots. |
 //! | [`subscriber`] | Waits for the changes of many shapes at once. |
 //! | [`poll`] | Handles one request of Electric's protocol. |
+//! | [`writer`] | Commits clients' writes. |
 
 pub mod admission;
 pub mod poll;
 pub mod reads;
 pub mod shared_call;
 pub mod subscriber;
+pub mod writer;
