@@ -3,16 +3,25 @@
 #![allow(clippy::unwrap_used)]
 
 #[cfg(feature = "kafka")]
+mod avro;
+#[cfg(feature = "kafka")]
 mod kafka;
+mod proxy;
 mod rabbitmq;
 mod redis;
+mod redis_failover;
+#[cfg(feature = "kafka")]
+mod secure_kafka;
 mod webhook;
 
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use rustls::server::WebPkiClientVerifier;
+use rustls::{RootCertStore, ServerConfig};
 use weft_sinks::testing::FreePort;
-use weft_sinks::{Message, Publisher, SinkError, SinkOptions, connect};
+use weft_sinks::{ClientIdentity, Message, Publisher, SinkError, SinkOptions, connect};
 
 /// This must never appear in an error.
 const PASSWORD: &str = "sesame";
@@ -61,6 +70,11 @@ async fn take_over(
 
 async fn publish(options: &SinkOptions, messages: &[Message]) -> Result<(), SinkError> {
     take_over(options, 1).await?.0.publish(messages, "somewhere").await
+}
+
+/// Does what `weft check` does.
+async fn check(options: &SinkOptions, topic: &str) -> Result<(), SinkError> {
+    connect(options, 0).await?.check_access(&[topic.into()]).await
 }
 
 async fn impatient(options: &SinkOptions) -> Result<Box<dyn Publisher>, SinkError> {
@@ -112,7 +126,20 @@ struct Certificate {
 
 impl Certificate {
     fn new() -> Certificate {
-        let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+        Certificate::of(rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap())
+    }
+
+    /// One like that of `openssl req -x509`, which is marked as an authority and names no host. It expires in this year.
+    fn like_openssls(last_year: i32) -> Certificate {
+        let mut parameters = rcgen::CertificateParams::default();
+        parameters.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        parameters.not_after = rcgen::date_time_ymd(last_year, 1, 1);
+        Certificate::of(parameters)
+    }
+
+    fn of(parameters: rcgen::CertificateParams) -> Certificate {
+        let signing_key = rcgen::KeyPair::generate().unwrap();
+        let made = rcgen::CertifiedKey { cert: parameters.self_signed(&signing_key).unwrap(), signing_key };
         let certificate = Certificate { made, directory: tempfile::tempdir().unwrap() };
         std::fs::write(certificate.file("cert"), certificate.made.cert.pem()).unwrap();
         std::fs::write(certificate.file("key"), certificate.made.signing_key.serialize_pem()).unwrap();
@@ -121,6 +148,25 @@ impl Certificate {
 
     fn file(&self, name: &str) -> String {
         self.directory.path().join(name).display().to_string()
+    }
+
+    fn identity(&self) -> ClientIdentity {
+        ClientIdentity {
+            cert: self.made.cert.pem().into(),
+            key: self.made.signing_key.serialize_pem().into(),
+        }
+    }
+
+    /// The settings of a server that has this certificate, and requires that of `client` if one is given.
+    fn serving(&self, client: Option<&Certificate>) -> Arc<ServerConfig> {
+        let verifier = client.map_or_else(WebPkiClientVerifier::no_client_auth, |client| {
+            let mut roots = RootCertStore::empty();
+            roots.add(client.made.cert.der().clone()).unwrap();
+            WebPkiClientVerifier::builder(Arc::new(roots)).build().unwrap()
+        });
+        let (chain, key) = (vec![self.made.cert.der().clone()], self.made.signing_key.serialize_der());
+        let config = ServerConfig::builder().with_client_cert_verifier(verifier);
+        Arc::new(config.with_single_cert(chain, key.try_into().unwrap()).unwrap())
     }
 
     async fn is_needed_and_enough_for(&self, url: &str, messages: &[Message]) {
