@@ -77,6 +77,7 @@ pub fn start_background_tasks(state: Arc<NodeState>, runtime: Arc<Runtime>) -> B
             stalls::keep_looking(&state, &runtime),
             state.copies.attend(&runtime),
             state.feeds.attend(&runtime),
+            state.gateway.attend(&runtime),
             state.homes.attend(&runtime),
             state.archives.attend(&runtime),
             watch::attend(&runtime, &*state.repairs.sites)

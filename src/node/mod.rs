@@ -12,6 +12,7 @@
 //! | `runtime` | Everything that depends on the configuration. It is rebuilt for each one. |
 //! | `app_source` | Reads the database for the sync gateways of the site. |
 //! | `peers` | Joins the cluster, and forwards requests to the node that serves an instance. |
+//! | `gateway` | The sync gateway's listener and applications. |
 //! | `configuration` | Changes the configuration of all nodes. |
 //! | `node_metrics` | Metrics that are measured at each scrape, or reported by a command. |
 //! | `operators` | Operators' commands, queries and comparisons. |
@@ -35,6 +36,7 @@ mod connectivity;
 mod dispatch;
 pub mod error;
 mod feeds;
+mod gateway;
 mod homes;
 mod neighbours;
 mod node_metrics;
@@ -82,6 +84,7 @@ use connectivity::BackgroundTasks;
 use dispatch::RequestDispatcher;
 use error::NodeError;
 use feeds::NodeFeeds;
+use gateway::NodeGateway;
 use homes::NodeHomes;
 use neighbours::clocks::Clocks;
 use neighbours::reports::{PeerReports, SharedNews};
@@ -181,6 +184,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
         copies: NodeCopies::new(repairs.sites.clone()),
         repairs,
         feeds: NodeFeeds::new(current.clone(), group.clone(), rpc.clone()),
+        gateway: NodeGateway::new(node.clone(), rpc.clone()),
         archives: NodeArchives::new(current.clone(), rpc.clone()),
         comparisons,
         settings: Arc::new(ClusterSettings {
@@ -235,6 +239,8 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
     let broker_links = brokers.start(&current, &server, &listener.hang_ups());
     let alerting = alerting::start(state.clone(), admin::metrics::sample_store(), data.path());
     let admin = admin::serve(&node.admin_key(), &address, state.clone(), prometheus, admin_tls.as_ref())?;
+    gateway::try_configuration(&file, &file, &node)?;
+    state.gateway.listen(&file).await?;
     let recording = recording::start(state.clone());
     let asking = polling::start(state.clone(), peers);
     let telling = announce::tell(gossip.clone(), current.clone(), group.state());
@@ -256,6 +262,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
     group.stop().await;
     brokers.stop(broker_links).await;
     site.listener.stop().await;
+    site.state.gateway.stop().await;
     if let Some(traces) = &site.current.get().traces {
         traces.flush(TRACES_WITHIN).await;
     }

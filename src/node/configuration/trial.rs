@@ -13,6 +13,7 @@ use weft_core::cluster::site::Member;
 use crate::check;
 use crate::config::{ConfigError, Deployment, Node};
 use crate::node::error::NodeError;
+use crate::node::gateway;
 use crate::node::preflight::refuse_what_cannot_work;
 use crate::node::rpc::{NodeRequest, Payload, RequestKind, Rpc, RpcError};
 use crate::node::runtime::CurrentRuntime;
@@ -138,6 +139,10 @@ impl ConfigurationTrial {
                  restart that node, and then run weft apply",
                 self.node.id
             ));
+        }
+        if let Some(refusal) = refusal(async { gateway::try_configuration(&present, &new, &self.node) }).await
+        {
+            return Some(refusal);
         }
         // The checks run concurrently. One may use up the time on many tables or on waiting for a heartbeat,
         // and must not hide another's result.

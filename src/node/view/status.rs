@@ -37,6 +37,7 @@ use crate::config::{Account, Node};
 use crate::node::archive::NodeArchives;
 use crate::node::configuration::settings::ClusterSettings;
 use crate::node::feeds::NodeFeeds;
+use crate::node::gateway::NodeGateway;
 use crate::node::homes::NodeHomes;
 use crate::node::neighbours::clocks::Clocks;
 use crate::node::neighbours::reports::{NodeReport, PeerReports, ReportTime, SharedNews, config_text};
@@ -71,6 +72,7 @@ pub struct NodeState {
     pub repairs: NodeRepairs,
     pub copies: NodeCopies,
     pub feeds: NodeFeeds,
+    pub gateway: NodeGateway,
     pub archives: NodeArchives,
     pub settings: Arc<ClusterSettings>,
     pub audit: AuditLog,
@@ -134,7 +136,7 @@ impl NodeState {
             channels: channels.collect(),
             feeds: self.feeds.status(&runtime),
             archives: self.archives.status(),
-            apps: Vec::new(),
+            apps: self.gateway.status(),
             unverified: marks().flat_map(InstanceMarks::unverified).collect(),
             differences: marks().flat_map(InstanceMarks::differences).collect(),
         }
