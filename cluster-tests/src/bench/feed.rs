@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
 use weft_actors::status::feed::FeedStatus;
-use weft_sinks::testing::MockKafka;
+use weft_sinks::testing::{MockKafka, MockRegistry};
 
 use super::CatchUp;
 use super::backlog::Backlog;
@@ -21,21 +21,33 @@ use crate::wait::watch_for;
 pub(super) const FEED: &str = "[feeds.bench]\nfrom = 'sh.main'\ntables = ['bench.*']\n";
 /// Commits that are timed in each round.
 const SAMPLES: u64 = 300;
+/// The formats that are compared with the default one, and the share of its rate that each must reach.
+const JSON_FORMATS: [(&str, f64); 2] = [("canal", 0.8), ("maxwell", 0.8)];
+const AVRO: (&str, f64) = ("avro", 1.0);
 
 pub async fn measure(flavour: Flavour, percent: u64, rounds: u32) -> Vec<Figure> {
     let mut figures = Vec::new();
     for backlog in [Backlog::A, Backlog::B, Backlog::C] {
         let prepared = Prepared::make(flavour, backlog, percent).await;
         let (mut ours, mut theirs, mut delays, mut sent) = (vec![], vec![], vec![], vec![]);
+        let (mut json_shares, mut avro_shares) = ([vec![], vec![]], vec![]);
         for round in 1..=rounds {
             let sites = Sites::source_alone(&prepared, FEED).await;
             ours.push(by_weft(&sites, &prepared).await);
             theirs.extend((!flavour.is_mariadb()).then(|| by_debezium(&sites, &prepared)));
             eprintln!("  {backlog:?}, round {round}: {:?}, Debezium {:?}", ours.last(), theirs.last());
+            let default_rate = reading_rate(&sites, &prepared, "debezium").await;
+            for ((format, _), shares) in JSON_FORMATS.iter().zip(&mut json_shares) {
+                shares.push(reading_rate(&sites, &prepared, format).await / default_rate);
+            }
             if backlog == Backlog::B {
                 delays.push(delay_ms(&sites).await);
                 drop(sites);
-                sent.push(into_kafka(&prepared).await);
+                let default_rate = into_kafka(&prepared, "").await;
+                let avro =
+                    format!("format = 'avro'\nschema_registry.url = '{}'\n", MockRegistry::start().url);
+                avro_shares.push(into_kafka(&prepared, &avro).await / default_rate);
+                sent.push(default_rate);
             }
         }
         let each = |of: fn(&CatchUp) -> f64| ours.iter().map(of).collect::<Vec<_>>();
@@ -56,7 +68,18 @@ pub async fn measure(flavour: Flavour, percent: u64, rounds: u32) -> Vec<Figure>
             ("commit to reader, p50", "ms", delays, Target::AtMost(2.0)),
             ("event buffer to librdkafka's mock cluster", "rows/s", sent, Target::AtLeast(100_000.0)),
         ];
-        figures.extend(all.into_iter().filter(|one| !one.2.is_empty()).map(
+        let shares = JSON_FORMATS.into_iter().zip(json_shares).chain([(AVRO, avro_shares)]);
+        let shares = shares.map(|((format, least), measured)| {
+            (
+                format!("rate in the format {format}, to that in the default format"),
+                "x",
+                measured,
+                Target::AtLeast(least),
+            )
+        });
+        let all =
+            all.into_iter().map(|(what, unit, measured, target)| (what.to_owned(), unit, measured, target));
+        figures.extend(all.chain(shares).filter(|one| !one.2.is_empty()).map(
             |(what, unit, measured, target)| {
                 let what = format!("{backlog:?}, {}, feed: {what}", flavour.name());
                 Figure { what, unit, measured: Spread::of(measured), target }
@@ -91,6 +114,14 @@ async fn by_weft(sites: &Sites, prepared: &Prepared) -> CatchUp {
     CatchUp { rows: prepared.rows, took, cpu, memory_mib: memory.most_mib() }
 }
 
+/// The rows a second that a reader gets once they have been captured.
+async fn reading_rate(sites: &Sites, prepared: &Prepared, format: &str) -> f64 {
+    let began = Instant::now();
+    let mut answer = open(sites, &format!("after=oldest&limit={}&format={format}", prepared.rows)).await;
+    while answer.chunk().await.expect("the answer is unbroken").is_some() {}
+    prepared.rows as f64 / began.elapsed().as_secs_f64()
+}
+
 /// Debezium is timed from its first change, and sends its output nowhere.
 fn by_debezium(sites: &Sites, prepared: &Prepared) -> CatchUp {
     let told =
@@ -122,11 +153,13 @@ pub(super) async fn status(sites: &Sites) -> Result<FeedStatus, String> {
     sites.deployment.status(SH).await?.feeds.pop().ok_or_else(String::new)
 }
 
-async fn into_kafka(prepared: &Prepared) -> f64 {
+/// `keys` has more keys of the sink.
+async fn into_kafka(prepared: &Prepared, keys: &str) -> f64 {
     let kafka = MockKafka::start();
     kafka.create_topic("sh.main.bench.orders", 4);
     let sites =
-        Sites::source_alone(prepared, &format!("{FEED}to = 'k'\n[sinks.k]\nurl = '{}'\n", kafka.url())).await;
+        Sites::source_alone(prepared, &format!("{FEED}to = 'k'\n[sinks.k]\nurl = '{}'\n{keys}", kafka.url()))
+            .await;
     wait_captured(&sites.deployment, SH, &prepared.end).await;
     let order = async |verb: &str, body: &'static str| {
         let answer = sites.deployment.client.post(url(&sites, verb)).body(body).send().await;

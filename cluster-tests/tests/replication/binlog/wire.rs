@@ -32,12 +32,16 @@ impl RawClient {
     }
 
     pub fn connect(port: u16) -> RawClient {
+        RawClient::connect_with(port, 0x0008_a201)
+    }
+
+    pub fn connect_with(port: u16, capabilities: u32) -> RawClient {
         let mut client = RawClient::greeted(port);
         let (plugin, proof) = match client.version.contains("MariaDB") {
             true => ("mysql_native_password", &[0][..]),
             false => ("caching_sha2_password", &[1, 0][..]),
         };
-        let capabilities = 0x0008_a201_u32.to_le_bytes();
+        let capabilities = capabilities.to_le_bytes();
         client.write(
             &[&capabilities[..], &[0, 0, 0, 1, 45], &[0; 23], b"root\0", proof, plugin.as_bytes(), &[0]]
                 .concat(),
@@ -92,6 +96,26 @@ impl RawClient {
         }
         self.list()?;
         Ok(self.list()?.iter().map(|row| row_text(row)).collect())
+    }
+
+    /// The rows of each result of a query with several statements, all of which return rows.
+    pub fn query_all(&mut self, sql: &str) -> Result<Vec<Vec<String>>, ErrorCode> {
+        const MORE_RESULTS: u8 = 8;
+        self.send(&[b"\x03", sql.as_bytes()].concat());
+        let mut results = Vec::new();
+        loop {
+            let (_columns, mut rows) = (self.list()?, Vec::new());
+            let status = loop {
+                match &self.read()?[..] {
+                    [0xfe, _, _, status, _] => break *status,
+                    row => rows.push(row_text(row)),
+                }
+            };
+            results.push(rows);
+            if status & MORE_RESULTS == 0 {
+                return Ok(results);
+            }
+        }
     }
 
     pub fn register(&mut self, server_id: u32) -> Result<(), ErrorCode> {

@@ -134,7 +134,8 @@ async fn a_real_kafka_has_each_change_once_while_the_sending_node_is_killed_or_h
         python(CREATE_TOPIC, &[&broker, topic, partitions]).expect("the broker makes it");
     }
     let config = [(feed, true), (plain, false)].map(|(name, once)| {
-        let sink = format!("url = 'kafka://{broker}'\ntopic = '{{feed}}'\nexactly_once = {once}");
+        let access = std::env::var("WEFT_KAFKA_SINK").unwrap_or_else(|_| format!("url = 'kafka://{broker}'"));
+        let sink = format!("{access}\ntopic = '{{feed}}'\nexactly_once = {once}");
         format!("{}to = '{name}'\n[sinks.{name}]\n{sink}\n", FEED.replace("orders", name))
     });
     let (server, mut nodes) = three_nodes(&config.concat()).await;
