@@ -7,6 +7,7 @@
 mod events;
 mod frames;
 mod listeners;
+mod outlet;
 mod rest;
 mod socket;
 mod source;
