@@ -5,6 +5,7 @@
 //! can be tested without a server.
 
 pub mod acceptance;
+mod apps;
 mod archives;
 mod brokers;
 mod copies;
@@ -142,6 +143,7 @@ pub async fn survey(deployment: &Deployment, instance: &Instance) -> Result<Inst
     facts.hosting.peer_variables = peers.into_iter().map(|peer| peer.variables).collect();
     if let Some(primary) = servers.iter().find(|one| one.host == facts.host && one.port == facts.port) {
         gather::look_for_rows(primary, &mut facts).await;
+        findings.extend(apps::look_at_server(deployment, primary, &facts).await?);
     }
     for (channel, _) in deployment.directions().filter(|(_, direction)| direction.from == instance.name) {
         findings.extend(starts::look(channel, instance, &facts).await?);
@@ -180,6 +182,7 @@ fn probe(deployment: &Deployment, facts: &BTreeMap<String, InstanceFacts>) -> Ve
     findings.extend(probes::auto_increment(deployment, facts));
     findings.extend(uncompared::look(deployment, facts));
     findings.extend(homes::look(deployment, facts));
+    findings.extend(apps::look(deployment, facts));
     findings.extend(globals::look(deployment, facts));
     let ways = BTreeSet::from_iter(deployment.directions().map(|(_, way)| (&way.from, &way.to)));
     for (channel, direction) in deployment.directions() {
@@ -280,7 +283,7 @@ async fn gather_all(
     Ok(gathered)
 }
 
-/// The table filters of the channels, feeds and global instances that touch the instance.
+/// The table filters of the channels, feeds, applications and global instances that touch the instance.
 fn filters_of(deployment: &Deployment, instance: &str) -> Vec<TableFilter> {
     let touches = |channel: &&Channel| {
         channel.directions.iter().any(|direction| direction.from == instance || direction.to == instance)
@@ -288,7 +291,12 @@ fn filters_of(deployment: &Deployment, instance: &str) -> Vec<TableFilter> {
     let of_channels = deployment.channels.values().filter(touches).map(|channel| channel.tables_at(instance));
     let globals = deployment.globals().filter(|(_, global)| global.has_member(instance));
     let of_feeds = deployment.feeds_from(instance).map(|feed| feed.tables.clone());
-    of_channels.chain(of_feeds).chain(globals.map(|(_, global)| global.routes.tables.clone())).collect()
+    let of_apps = deployment.apps_of(instance).map(|app| app.spec.table_filter());
+    of_channels
+        .chain(of_apps)
+        .chain(of_feeds)
+        .chain(globals.map(|(_, global)| global.routes.tables.clone()))
+        .collect()
 }
 
 fn of_instance(deployment: &Deployment, instance: &Instance, facts: &InstanceFacts) -> Vec<Finding> {

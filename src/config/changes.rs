@@ -1,4 +1,4 @@
-//! Compares two configurations to find the channels and feeds that the new one adds or changes. It
+//! Compares two configurations to find the channels, feeds and applications that the new one adds or changes. It
 //! distinguishes a channel that is only tuned from one whose instances, tables or rules change.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,6 +40,7 @@ pub enum ChangeExtent {
 pub struct Changes {
     pub channels: BTreeMap<String, ChangeExtent>,
     pub feeds: BTreeSet<String>,
+    pub apps: BTreeSet<String>,
     /// See [`Deployment::changed_globals`](super::Deployment::changed_globals).
     pub instances: BTreeSet<String>,
 }
@@ -58,7 +59,10 @@ impl Changes {
             Some((name, extent))
         });
         let feeds = section(new, "feeds").into_iter().filter(|(name, now)| old_feeds.get(name) != Some(now));
+        let old_apps = section(old, "apps");
+        let apps = section(new, "apps").into_iter().filter(|(name, now)| old_apps.get(name) != Some(now));
         Changes {
+            apps: apps.map(|(name, _)| name).collect(),
             channels: channels.collect(),
             feeds: feeds.map(|(name, _)| name).collect(),
             instances: BTreeSet::new(),

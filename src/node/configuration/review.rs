@@ -36,6 +36,8 @@ impl<'a> Review<'a> {
             let is_of_changed =
                 finding.instance.as_ref().is_some_and(|name| changes.instances.contains(name));
             blocks |= finding.level == Level::Error && finding.channel.is_none() && is_of_changed;
+            blocks |= finding.level == Level::Error
+                && changes.apps.iter().any(|name| finding.concerns_app(&new.apps[name]));
             let open = |channel: &&Channel| finding.concerns(channel) && !finding.is_accepted_by(channel);
             for channel in new.channels.values().filter(open) {
                 blocks |=
