@@ -111,6 +111,10 @@ fn run(command: Command) -> Result<u8, Failure> {
                 done.map_err(|error| Failure::Failed(error.to_string()))?;
                 shown.map(|()| 0)
             }
+            Command::Demo(args) if args.web => weft_demo::web::serve(args.dir)
+                .await
+                .map(|()| 0)
+                .map_err(|error| Failure::Failed(error.to_string())),
             Command::Demo(args) => {
                 let options = DemoOptions { write_for: args.duration, directory: args.dir };
                 let identical = weft_demo::run(&options).await;
