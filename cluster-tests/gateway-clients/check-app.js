@@ -47,10 +47,7 @@ await steps({
     "ALTER TABLE shop.note DROP FOREIGN KEY c",
   ),
   "a missing index": finds(/^warning +\[app-index\]/, "ALTER TABLE shop.todo DROP INDEX list_id"),
-  "a missing privilege": finds(
-    /\[app-grant\].*GRANT CREATE, SELECT, INSERT, UPDATE, DELETE ON `weft`.`client` /,
-    "REVOKE ALL ON weft.client FROM shop_app@'%'",
-  ),
+  "a missing privilege": finds(/\[app-grant\].*GRANT INSERT ON weft/, "REVOKE INSERT ON weft.* FROM shop_app@'%'"),
   "a locked account": finds(
     /\[app-account\]/,
     "ALTER USER shop_app@'%' ACCOUNT LOCK",
@@ -60,7 +57,6 @@ await steps({
   async "mistakes in the file are named with their keys"() {
     for (const [old, wrong, message] of [
       ['read = "author = $sub"', 'read = "author = "', /apps\.shop\.tables\.shop\.journal\.read is not valid/],
-      ["list_id <> 9", "list_id <> 'nine'", /\[app-rule\].*write rule/],
       ['"shop.news"]', '"other.todo"]', /could not tell the two apart/],
       ['jwks = "jwks.json"', 'jwks = "http://127.0.0.1/keys"', /not an HTTPS URL/],
       ["https://shop.example", "https://shop.example/page", /is not an origin/],

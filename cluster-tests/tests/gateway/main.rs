@@ -1,5 +1,8 @@
 //! End-to-end tests of the sync gateway, with real nodes, database servers and client libraries. The harness is
 //! `cluster_tests::gateway`.
 
+mod listener;
 mod operations;
+mod operator;
 mod tree;
+mod writing;

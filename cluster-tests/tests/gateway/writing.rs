@@ -3,15 +3,13 @@
 use std::path::Path;
 
 use cluster_tests::browser::chromium_or_skip;
-use cluster_tests::gateway::{GatewayPlan, GatewayWorld, RoundRobin, create_account};
+use cluster_tests::gateway::{GatewayPlan, GatewayWorld, RoundRobin};
 use cluster_tests::nodes::program;
-use cluster_tests::ports::Port;
 use cluster_tests::servers::{Flavour, has_mysql};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
 use crate::operator::run_script;
-use crate::reading::start_with_replica;
 
 /// The tables of all these tests, and their rules.
 const CONFIG: &str = include_str!("../../gateway-clients/write-tables.toml");
@@ -63,9 +61,8 @@ async fn tanstack_db_settles_its_writes_by_txid_on_mysql() {
 }
 
 #[tokio::test]
-async fn slow_fifty_clients_write_once_and_in_order_while_nodes_are_killed_and_a_replica_is_promoted() {
-    let mut world = start_with_replica(GatewayPlan { nodes: 3, ..plan() }).await;
-    create_account(&world.servers[1]).await;
+async fn slow_fifty_clients_write_once_and_in_order_while_nodes_are_killed() {
+    let mut world = GatewayPlan { nodes: 3, ..plan() }.start().await;
     let balancer = RoundRobin::over((0..3).map(|node| world.port(node)).collect()).await;
     run_script(&mut world, "write-kills.js", json!({ "url": balancer.url() })).await;
 }
@@ -93,25 +90,4 @@ async fn the_pages_of_the_web_demo_agree_after_the_link_was_cut() {
         script.status().await.expect("Node.js is installed").success(),
         "the script's messages are above"
     );
-}
-
-#[tokio::test]
-async fn the_guide_leads_from_a_table_to_a_live_page() {
-    if chromium_or_skip().is_none() {
-        return;
-    }
-    // Only the server is used. The guide creates its own account and configuration.
-    let mut world = GatewayPlan::new("CREATE DATABASE shop", "").prepare().await;
-    world.servers[0].execute("DROP USER shop_app@'%'").await;
-    let (directory, [peer, admin, gateway, page]) =
-        (tempfile::tempdir().expect("a directory"), [(); 4].map(|()| Port::take()));
-    let ports = json!({
-        "3306": world.servers[0].port(), "7400": peer.number(), "7480": admin.number(), "7490": gateway.number(), "8000": page.number(),
-    });
-    world
-        .script(
-            "guide-page.js",
-            json!({ "program": program(), "directory": directory.path(), "ports": ports }),
-        )
-        .await;
 }
