@@ -409,7 +409,7 @@ def gateway():
 
     def rate(metric, label=None):
         by, legend = (f"app, {label}", "{{app}}: {{" + label + "}}") if label else ("app", "{{app}}")
-        return [(f"sum by ({by}) (rate(weft_gateway_{metric}{{{of}}}[$__rate_interval]))", legend)]
+        return [(f"sum by ({by}) (rate({metric}{{{of}}}[$__rate_interval]))", legend)]
 
     return dashboard("gateway", "The applications of the sync gateway, with their clients, reads and writes.",
                      [variable("app", "Application", "weft_gateway_ready")], [
@@ -427,8 +427,8 @@ def gateway():
             graph("Lag", "The time from a commit until clients can receive it.",
                   [(f"weft_gateway_lag_seconds{{{of}}}", at_node)], "s", limit=30),
             graph("Changes delivered per second", "A changed row counts once for each subscription that receives it.",
-                  rate("changes_delivered_total")),
-            graph("Writes per second", "By outcome.", rate("writes_total", "outcome")),
+                  rate("weft_gateway_changes_delivered_total")),
+            graph("Writes per second", "By outcome.", rate("weft_gateway_writes_total", "outcome")),
         ]),
         (8, [
             graph("Subscriptions", "Each node allows `limits.subscriptions`.", [(f"weft_gateway_subscriptions{{{of}}}", at_node)]),
@@ -438,11 +438,11 @@ def gateway():
                   [(f"weft_gateway_window_bytes{{{of}}}", at_node)], "bytes"),
         ]),
         (8, [
-            graph("Snapshots per second", "Each one reads the database.", rate("snapshots_total")),
-            graph("Resets per second", "Clients that must take a new snapshot, by reason.", rate("resets_total", "reason")),
-            graph("Refused requests per second", "By reason.", rate("refusals_total", "reason")),
+            graph("Snapshots per second", "Each one reads the database.", rate("weft_gateway_snapshots_total")),
+            graph("Resets per second", "Clients that must take a new snapshot, by reason.", rate("weft_gateway_resets_total", "reason")),
+            graph("Refused requests per second", "By reason.", rate("weft_gateway_refusals_total", "reason")),
             graph("Slow clients disconnected per second", "They did not read their messages in time.",
-                  rate("slow_clients_closed_total")),
+                  rate("weft_gateway_slow_clients_closed_total")),
         ]),
     ])
 
@@ -475,9 +475,9 @@ def global_binlog():
         ]),
         (8, [
             graph("Rare events", "A partial XA transaction was committed at one member and rolled back at another.", [
-                (f"sum by (database) (increase(weft_global_{metric}_total{of}[$__rate_interval]))", "{{database}}: " + legend)
-                for metric, legend in [("statements", "DDL"), ("omitted_transactions", "omitted"),
-                                       ("partial_xa_transactions", "partial XA"), ("inexact_transactions", "inexact")]
+                (f"sum by (database) (increase({metric}{of}[$__rate_interval]))", "{{database}}: " + legend)
+                for metric, legend in [("weft_global_statements_total", "DDL"), ("weft_global_omitted_transactions_total", "omitted"),
+                                       ("weft_global_partial_xa_transactions_total", "partial XA"), ("weft_global_inexact_transactions_total", "inexact")]
             ]),
             graph("Lag of the slowest client", "By node. Run `weft instance replicas` to see which client it is.",
                   [(f"weft_archive_replica_lag_seconds{of} and on (database) weft_global_merging", "{{database}} at {{instance}}")],
@@ -540,7 +540,7 @@ def text(value, indent=0):
 
 def main():
     stale = []
-    for build in (overview, instance, channel, feeds, gateway, node):
+    for build in (overview, instance, channel, feeds, gateway, global_binlog, node):
         path, content = FOLDER / f"{build.__name__}.json", text(build()) + "\n"
         if "--check" not in sys.argv:
             FOLDER.mkdir(exist_ok=True)

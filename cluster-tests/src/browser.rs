@@ -1,6 +1,9 @@
-//! Finds the browser that the tests of web pages run.
+//! Finds the browser that the tests of web pages run, and installs their libraries.
 
-use std::path::PathBuf;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use tokio::process::Command;
 
 /// Returns the path of Chromium: the file that `WEFT_CHROMIUM` names, or Debian's.
 pub fn chromium() -> Option<PathBuf> {
@@ -23,4 +26,23 @@ pub fn chromium_or_skip() -> Option<PathBuf> {
         eprintln!("skipped: there is no chromium here; scripts/install-deps test installs it");
     }
     found
+}
+
+/// Gets what the tests need of npm, as the lock file says, unless it is there.
+pub async fn install(tests: &Path) {
+    // Two tests may get here at the same time.
+    let turn = fs::File::open(tests.join("package.json")).expect("it belongs to the tests");
+    turn.lock().expect("a file can be locked");
+    let locked = fs::read(tests.join("package-lock.json")).expect("it belongs to the tests");
+    let installed = tests.join("node_modules/installed-lock.json");
+    if fs::read(&installed).is_ok_and(|text| text == locked) {
+        return;
+    }
+    let npm = Command::new("npm")
+        .args(["ci", "--ignore-scripts", "--no-audit", "--no-fund"])
+        .current_dir(tests)
+        .output();
+    let done = npm.await.expect("scripts/install-deps test installs npm");
+    assert!(done.status.success(), "npm ci: {}", String::from_utf8_lossy(&done.stderr));
+    fs::write(installed, locked).expect("writable");
 }

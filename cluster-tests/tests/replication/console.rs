@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use cluster_tests::browser::chromium_or_skip;
+use cluster_tests::browser::{chromium_or_skip, install};
 use cluster_tests::nodes::{Deployment, PATIENCE, wait_equal};
 use cluster_tests::servers::{Server, ServerOptions};
 use cluster_tests::wait::wait_until;
@@ -91,25 +91,6 @@ async fn browse(world: &mut World, chromium: &Path, project: &str) {
         }
     };
     assert!(status.success(), "the browser saw something else; its pictures are in {}", output.display());
-}
-
-/// Gets what the tests need of npm, as the lock file says, unless it is there.
-async fn install(tests: &Path) {
-    // Two tests may get here at the same time.
-    let turn = fs::File::open(tests.join("package.json")).expect("it belongs to the tests");
-    turn.lock().expect("a file can be locked");
-    let locked = fs::read(tests.join("package-lock.json")).expect("it belongs to the tests");
-    let installed = tests.join("node_modules/installed-lock.json");
-    if fs::read(&installed).is_ok_and(|text| text == locked) {
-        return;
-    }
-    let npm = Command::new("npm")
-        .args(["ci", "--ignore-scripts", "--no-audit", "--no-fund"])
-        .current_dir(tests)
-        .output();
-    let done = npm.await.expect("scripts/install-deps test installs npm");
-    assert!(done.status.success(), "npm ci: {}", String::from_utf8_lossy(&done.stderr));
-    fs::write(installed, locked).expect("writable");
 }
 
 impl World {

@@ -31,6 +31,7 @@ impl Deployment {
             let key = format!("{}.global.members", instance.key());
             global.members.iter().try_for_each(|member| self.check_member(&key, instance, member))?;
             self.refuse_joined_members(&key, global)?;
+            self.refuse_feedback(&instance.name, global)?;
             let mut earlier = self.globals().take_while(|(other, _)| other.name != instance.name);
             if let Some((other, _)) = earlier.find(|(_, other)| other.server_id == global.server_id) {
                 return Err(ConfigProblem::Clash {
@@ -143,6 +144,20 @@ impl Deployment {
             }
         }
         Ok(())
+    }
+
+    /// Refuses a channel that writes merged tables from the log to a member. Their changes would circle for ever.
+    fn refuse_feedback(&self, name: &str, global: &GlobalOptions) -> Result<(), ConfigProblem> {
+        let mut into_members =
+            self.directions().filter(|(_, way)| way.from == name && global.has_member(&way.to));
+        let found =
+            into_members.find(|(channel, way)| may_share(&channel.tables_at(&way.to), &global.routes.tables));
+        let Some((channel, way)) = found else { return Ok(()) };
+        Err(ConfigProblem::Unsupported {
+            key: format!("channels.{}.to", channel.name),
+            what: format!("writing merged tables of {name} back into its member {}", way.to),
+            fix: "choose a target that is not a member".to_owned(),
+        })
     }
 
     /// Refuses changes after which a position of a global binlog would mean something else, or changes would be lost.

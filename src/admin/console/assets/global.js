@@ -8,6 +8,15 @@ import { mergerOf } from "./health.js";
 import { live, lookNow } from "./live.js";
 import { empty, figure, notice, tag, takes } from "./parts.js";
 
+/**
+ * @typedef {{ code: string, reason: string, member: string | null, since_s: number, can_skip: boolean }} Wait
+ * @typedef {{ name: string, is_joined: boolean, lag_seconds: number }} Member
+ * @typedef {{ table: string, what: string, waits_for: string[], is_omitted: boolean }} Change
+ * @typedef {{ transactions: number, xa_transactions: number, statements: number }} Counters
+ * @typedef {{ node: string, position: string | null, gtid: string, wait: Wait | null, members: Member[], unfinished: Change[], counters: Counters }} Merger
+ * @typedef {{ instance: string, node: string, listen: string | null, attached: number, bytes: number }} Archive
+ */
+
 /** @param {string} name */
 const pageOf = (name) => `#/instance/${encodeURIComponent(name)}`;
 
@@ -16,13 +25,17 @@ const pageOf = (name) => `#/instance/${encodeURIComponent(name)}`;
  * @param {string} name
  */
 export function globalLog(name) {
-  const { report } = live;
+  const { report } = /** @type {{ report: { archives: Archive[] } }} */ (/** @type {unknown} */ (live));
   const merger = mergerOf(report, name);
   if (!merger) return empty("No node merges the log", "A node takes over when a majority of the site's nodes is running.");
   const archives = report.archives.filter((one) => one.instance === name);
   return [log(name, merger), members(merger), merger.unfinished.length > 0 && changes(name, merger), clients(archives)];
 }
 
+/**
+ * @param {string} name
+ * @param {Merger} merger
+ */
 function log(name, { node, position, gtid, wait, counters }) {
   const waiting = wait && { weight: "bad", text: `The log has been waiting for ${duration(wait.since_s * 1000)}`, more: sentence(wait.reason), code: wait.code };
   return h(
@@ -42,6 +55,10 @@ function log(name, { node, position, gtid, wait, counters }) {
   );
 }
 
+/**
+ * @param {string} name
+ * @param {string} reason
+ */
 function skipButton(name, reason) {
   const skip = () =>
     confirm({
@@ -57,13 +74,21 @@ function skipButton(name, reason) {
   return may("operator") ? h("p", null, h("button", { type: "button", onclick: skip }, "Skip")) : takes("operator", "Skips");
 }
 
+/** @param {Merger} merger */
 function members({ members: all, wait }) {
+  /** @param {Member} one */
   const state = (one) => (wait?.member === one.name ? tag("waiting", "awaited") : one.is_joined ? tag("running", "merged") : tag("starting", "joining"));
+  /** @param {Member} one */
   const line = (one) => h("li", { key: one.name }, h("a", { href: pageOf(one.name) }, one.name), state(one), h("small", null, `lag ${duration(one.lag_seconds * 1000)}`));
   return h("section", { class: "card", key: "members", "aria-label": "Members" }, h("h2", null, "Members"), h("ul", { class: "lines" }, all.map(line)));
 }
 
+/**
+ * @param {string} name
+ * @param {Merger} merger
+ */
 function changes(name, { unfinished }) {
+  /** @param {Change} change */
   const change = ({ table, what, waits_for: waitsFor, is_omitted: isOmitted }) =>
     h(
       "section",
@@ -76,7 +101,9 @@ function changes(name, { unfinished }) {
   return h("section", { class: "card", key: "changes", "aria-label": "Unfinished schema changes" }, h("h2", null, "Unfinished schema changes"), unfinished.map(change));
 }
 
+/** @param {Archive[]} archives */
 function clients(archives) {
+  /** @param {Archive} one */
   const line = (one) =>
     h("li", { key: one.node }, h("strong", null, one.node), h("code", null, one.listen ?? "no address"), h("small", null, `${many(one.attached, "client")}, ${bytes(one.bytes)} on disk`));
   return h("section", { class: "card", key: "clients", "aria-label": "Binlog servers" }, h("h2", null, "Binlog servers"), h("ul", { class: "lines" }, archives.map(line)));
