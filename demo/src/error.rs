@@ -32,6 +32,8 @@ pub enum DemoError {
     Query { site: &'static str, doing: &'static str, cause: mysql_async::Error },
     #[error("the initial copy did not finish: {0}")]
     NotCopied(String),
+    #[error("the replica cannot follow the global binlog: {0}")]
+    Replica(String),
     #[error("cannot create an HTTP client: {0}")]
     Http(#[from] reqwest::Error),
     #[error("{0} did not exit with status 0 within 10 s of SIGTERM: {1}")]

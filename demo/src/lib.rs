@@ -14,6 +14,7 @@
 //! | [`settle`], [`compare`] | Wait until everything is applied, and compare the sites. |
 //! | [`progress`], [`report`] | Print the progress and the final report. |
 //! | [`web`] | The variant that serves a web page at each site. |
+//! | [`shards`] | The demo of a global binlog. |
 
 mod compare;
 mod directory;
@@ -26,6 +27,7 @@ mod report;
 mod run;
 mod servers;
 mod settle;
+mod shards;
 pub mod sites;
 pub mod web;
 mod workload;
@@ -34,12 +36,13 @@ mod writer;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use directory::Directory;
 pub use error::DemoError;
 use progress::DemoProgress;
 use servers::DemoServer;
+pub use shards::run_shards;
 use sites::DemoNode;
 
 /// What the user asked for.
@@ -75,23 +78,39 @@ impl DemoProcesses {
     }
 }
 
+/// SIGTERM and SIGINT, which end a demo early.
+struct Interrupts([Signal; 2]);
+
+impl Interrupts {
+    fn listen() -> Result<Interrupts, DemoError> {
+        let listen = |kind| signal(kind).map_err(DemoError::Signals);
+        Ok(Interrupts([listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?]))
+    }
+
+    /// Runs the work, unless a signal arrives first.
+    async fn or<T>(&mut self, work: impl Future<Output = Result<T, DemoError>>) -> Result<T, DemoError> {
+        let [terminate, interrupt] = &mut self.0;
+        tokio::select! {
+            done = work => done,
+            _ = terminate.recv() => Err(DemoError::Interrupted),
+            _ = interrupt.recv() => Err(DemoError::Interrupted),
+        }
+    }
+}
+
 /// Runs the demo, prints its report, and returns whether both sites ended up identical. SIGINT and SIGTERM
 /// end it early. No process is ever left running.
 ///
 /// # Errors
 /// The demo could not run to its end.
 pub async fn run(options: &DemoOptions) -> Result<bool, DemoError> {
-    let mut terminate = signal(SignalKind::terminate()).map_err(DemoError::Signals)?;
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(DemoError::Signals)?;
+    let mut interrupts = Interrupts::listen()?;
     servers::require()?;
     let directory = Directory::open(options.directory.clone())?;
     let progress = DemoProgress::new();
     let mut processes = DemoProcesses::default();
-    let shown = tokio::select! {
-        shown = run::show(&mut processes, directory.path(), options.write_for, &progress) => shown,
-        _ = terminate.recv() => Err(DemoError::Interrupted),
-        _ = interrupt.recv() => Err(DemoError::Interrupted),
-    };
+    let shown =
+        interrupts.or(run::show(&mut processes, directory.path(), options.write_for, &progress)).await;
     let is_fine = match &shown {
         Ok(report) => report.is_identical(),
         Err(error) => matches!(error, DemoError::Interrupted),

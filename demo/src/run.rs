@@ -1,7 +1,6 @@
 //! Runs the steps of the demo in order: start the servers and nodes, copy the initial rows, write at both
 //! sites, wait, and compare.
 
-use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
@@ -85,11 +84,7 @@ pub(super) async fn start_servers(
     progress: &DemoProgress,
 ) -> Result<[SitePorts; 2], DemoError> {
     progress.step(&format!("starting two MariaDB servers in {}", directory.display()));
-    for site in SITES {
-        let path = directory.join(site);
-        fs::create_dir(&path).map_err(|cause| DemoError::Files { path, cause })?;
-    }
-    servers::prepare(directory).await?;
+    servers::prepare(directory, &SITES).await?;
     let [a, b, c, d, e, f] = servers::free_ports()?;
     let ports = [SitePorts { server: a, peer: b, admin: c }, SitePorts { server: d, peer: e, admin: f }];
     for (site, ports) in SITES.into_iter().zip(ports) {

@@ -318,6 +318,10 @@ pub struct DemoArgs {
     /// Empty or new directory in which to keep the demo's files; by default, a temporary one is used
     #[arg(long, value_name = "DIR")]
     pub dir: Option<PathBuf>,
+    /// Show a global binlog instead: money moves between three shards and nodes are killed, and the total on a replica
+    /// never changes
+    #[arg(long, conflicts_with = "web")]
+    pub shards: bool,
     /// Serve a web page with a shared list at each site, until Ctrl+C is pressed
     #[arg(long, conflicts_with = "duration")]
     pub web: bool,

@@ -117,7 +117,11 @@ fn run(command: Command) -> Result<u8, Failure> {
                 .map_err(|error| Failure::Failed(error.to_string())),
             Command::Demo(args) => {
                 let options = DemoOptions { write_for: args.duration, directory: args.dir };
-                let identical = weft_demo::run(&options).await;
+                let identical = if args.shards {
+                    weft_demo::run_shards(&options).await
+                } else {
+                    weft_demo::run(&options).await
+                };
                 identical.map(|same| u8::from(!same)).map_err(|error| Failure::Failed(error.to_string()))
             }
         }
