@@ -15,6 +15,7 @@ pub mod direction;
 pub mod direction_report;
 pub mod feed;
 pub mod gateway;
+pub mod global;
 pub mod history;
 pub mod job;
 pub mod link;

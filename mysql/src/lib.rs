@@ -9,6 +9,7 @@ pub mod app_writes;
 pub mod apply;
 pub mod archive;
 pub mod auto_increment;
+pub mod barrier;
 pub mod binlog_end;
 pub mod binlog_filter;
 pub mod binlog_store;

@@ -74,6 +74,7 @@ impl CallHandler for RequestDispatcher {
                 RequestKind::FeedLines => serve(own, payload, |asked| feeds.relays.answer(asked)).await,
                 RequestKind::FeedOrders => serve(own, payload, |asked| feeds.orders.route(asked)).await,
                 RequestKind::Archives => serve(own, payload, |asked| archives.answer(asked)).await,
+                RequestKind::GlobalLogs => serve(own, payload, |asked| archives.answer_merger(asked)).await,
                 RequestKind::Settings => serve(own, payload, |asked| settings.answer(asked)).await,
                 RequestKind::Trials => serve(own, payload, |asked| settings.trial.answer(asked)).await,
                 RequestKind::ReusingTrials => {

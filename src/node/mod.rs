@@ -185,7 +185,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
         repairs,
         feeds: NodeFeeds::new(current.clone(), group.clone(), rpc.clone()),
         gateway: NodeGateway::new(node.clone(), rpc.clone()),
-        archives: NodeArchives::new(current.clone(), rpc.clone()),
+        archives: NodeArchives::new(current.clone(), group.clone(), rpc.clone()),
         comparisons,
         settings: Arc::new(ClusterSettings {
             node: node.clone(),

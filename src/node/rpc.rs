@@ -58,6 +58,8 @@ pub enum RequestKind {
     FeedOrders = b'q',
     /// Bytes of an archive, for a node that copies it.
     Archives = b'b',
+    /// The requests of a global binlog's merger.
+    GlobalLogs = b'G',
     /// Approvals of migrations, and the details of held tables.
     Migrations = b'M',
     /// Home maps and their moves.
@@ -71,7 +73,7 @@ pub enum RequestKind {
 }
 
 impl RequestKind {
-    const ALL: [RequestKind; 27] = [
+    const ALL: [RequestKind; 28] = [
         RequestKind::Group,
         RequestKind::Orders,
         RequestKind::Conflicts,
@@ -94,6 +96,7 @@ impl RequestKind {
         RequestKind::FeedLines,
         RequestKind::FeedOrders,
         RequestKind::Archives,
+        RequestKind::GlobalLogs,
         RequestKind::Migrations,
         RequestKind::Homes,
         RequestKind::Switchovers,

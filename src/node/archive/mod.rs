@@ -5,19 +5,15 @@
 //! |---|---|
 //! | `threads` | The thread pool on which all of this runs. |
 //! | `peers` | The requests with which nodes copy archives from each other. |
-//! | `global_metrics` | The metrics of a global binlog. |
 //! | `global_log` | Starts and stops the merger of a global instance. |
 //! | `archive_lag` | Measures how far the database is ahead of the archive. |
 //! | `instance_archive` | One archive and its status. |
 //! | `server` | Listens for replicas. |
 //! | `files` | Lists and downloads files for operators. |
-//! | `dump` | Dumps the tables of a global instance. |
 
 mod archive_lag;
-mod dump;
 mod files;
 mod global_log;
-mod global_metrics;
 mod instance_archive;
 mod peers;
 mod server;
@@ -43,10 +39,8 @@ use weft_core::common::time::Micros;
 
 use crate::admin::CommandError;
 use crate::admin::binlogs::{BinlogBytes, BinlogFile, Binlogs};
-use crate::node::peers::forward::{InstanceRouter, known, refused};
 use crate::node::rpc::Rpc;
 use crate::node::runtime::{CurrentRuntime, Runtime};
-use crate::node::serving::archive::ArchivePlan;
 use global_log::{AttendedLog, GlobalLogReply, GlobalLogRequest};
 use instance_archive::InstanceArchive;
 use peers::ArchiveReply;
@@ -88,10 +82,10 @@ impl NodeArchives {
         let outdated = |name: &String, running: &mut RunningArchive| {
             runtime.archives.get(name) != Some(&running.instance_archive.plan)
         };
-        for (name, RunningArchive { task, instance_archive }) in self.all().extract_if(.., outdated) {
+        for (name, RunningArchive { task, .. }) in self.all().extract_if(.., outdated) {
             task.abort();
             ending.push(task);
-            show(&instance_archive.plan, &ArchiveStatus { instance: name, ..ArchiveStatus::default() });
+            show(&ArchiveStatus { instance: name, ..ArchiveStatus::default() });
         }
         // Old tasks must end first, because an archive can have only one writer, and a port only one
         // listener.
@@ -167,9 +161,7 @@ impl NodeArchives {
     }
 
     pub fn measure(&self) {
-        for RunningArchive { instance_archive, .. } in self.all().values() {
-            show(&instance_archive.plan, &instance_archive.status());
-        }
+        self.status().iter().for_each(show);
     }
 
     fn known(&self, instance: &str) -> Result<Arc<InstanceArchive>, CommandError> {
@@ -203,19 +195,6 @@ impl Binlogs for NodeArchives {
 
     fn read(&self, instance: &str, file: &str, until: Option<Micros>) -> Result<BinlogBytes, CommandError> {
         files::read(&*self.known(instance)?, file, until)
-    }
-
-    fn dump(&self, instance: &str) -> Result<BinlogBytes, CommandError> {
-        let runtime = self.current.get();
-        known(&runtime, instance)?;
-        let other = || {
-            refused(format!("{instance} is not a global instance. Dump it with mysqldump or mariadb-dump"))
-        };
-        runtime.neighbours.deployment.global(instance).ok_or_else(other)?;
-        let plan = &self.known(instance)?.plan;
-        let (members, log) = plan.members.0.clone().zip(plan.log.0.as_ref()).ok_or_else(other)?;
-        let router = InstanceRouter { current: self.current.clone(), rpc: self.rpc.clone() };
-        Ok(dump::start(members, log.released(), router))
     }
 }
 
@@ -256,10 +235,7 @@ fn duty(runtime: &Runtime, instance: &str) -> ArchiveDuty {
     }
 }
 
-fn show(plan: &ArchivePlan, status: &ArchiveStatus) {
-    if let Some(global) = &plan.global {
-        global_metrics::show(&plan.instance, &global.members, status.global.as_ref());
-    }
+fn show(status: &ArchiveStatus) {
     let labels = [("database", status.instance.as_str())];
     let lag_ms = status.replicas.iter().map(|replica| replica.behind_ms).max().unwrap_or(0);
     metrics::ARCHIVE_BYTES.gauge(&labels).set(status.bytes as f64);

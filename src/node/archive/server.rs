@@ -30,7 +30,7 @@ pub(super) async fn run(instance_archive: &InstanceArchive) {
         return std::future::pending().await;
     }
     let measuring = archive_lag::keep_measuring(
-        instance_archive.archive(),
+        &instance_archive.plan.archive.0,
         instance_archive.servers.clone(),
         &instance_archive.server,
         &instance_archive.lead,

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use rustls::ServerConfig;
+use weft_actors::global::GlobalLog;
 use weft_mysql::connect::Endpoint;
 use weft_mysql::global::GlobalMembers;
 use weft_storage::archive::DiskArchive;
@@ -18,14 +19,25 @@ use crate::config::{BinlogListener, ConfigError, Deployment, GlobalOptions, Inst
 /// The archives on disk, by instance. Each is opened once per process, and shared by its readers and its
 /// writer.
 #[derive(Default)]
-pub struct DiskArchives(Mutex<BTreeMap<String, Arc<DiskArchive>>>);
+pub struct DiskArchives {
+    archives: Mutex<BTreeMap<String, Arc<DiskArchive>>>,
+    logs: Mutex<BTreeMap<String, Arc<GlobalLog>>>,
+}
 
 impl DiskArchives {
     /// Returns `None` if the instance has no archive.
     pub fn of(&self, data: &DataDir, instance: &Instance) -> Option<Arc<DiskArchive>> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.archives.lock().unwrap_or_else(PoisonError::into_inner);
         let new = || Arc::new(DiskArchive::new(&data.archive(&instance.name)));
         instance.binlog.as_ref().map(|_| all.entry(instance.name.clone()).or_insert_with(new).clone())
+    }
+
+    /// Returns `None` unless the instance is a global one.
+    pub fn global(&self, data: &DataDir, instance: &Instance) -> Option<Arc<GlobalLog>> {
+        let archive = instance.global.as_ref().and_then(|_| self.of(data, instance))?;
+        let mut all = self.logs.lock().unwrap_or_else(PoisonError::into_inner);
+        let new = || Arc::new(GlobalLog::new(&instance.name, archive));
+        Some(all.entry(instance.name.clone()).or_insert_with(new).clone())
     }
 }
 
@@ -50,6 +62,8 @@ pub struct ArchivePlan {
     pub global: Option<GlobalOptions>,
     /// The members of a global instance, for those who read its tables.
     pub members: Derived<Option<Arc<GlobalMembers>>>,
+    /// The log of a global instance. Readers must use its released part instead of `archive`.
+    pub log: Derived<Option<Arc<GlobalLog>>>,
     pub listener: Option<BinlogListener>,
     pub directory: PathBuf,
     pub archive: Derived<Arc<DiskArchive>>,
@@ -98,6 +112,7 @@ pub fn plan_all(
             endpoints: endpoints(deployment, instance)?,
             global: instance.global.clone(),
             members: Derived(members.transpose()?),
+            log: Derived(archives.global(data, instance)),
             listener,
             directory: data.archive(&instance.name),
             archive: Derived(archive),

@@ -113,6 +113,12 @@ impl LocalInstance {
         let source = Source::of(source.with_archive(archive).with_reporter(reporter));
         let relays = relays(deployment, &instance.name);
         let trace = traces.map(|traces| traces.of_source(instance, !relays.is_empty())).unwrap_or_default();
+        let mut feeds = deployment.captured_feeds(&instance.name);
+        for (global, options) in
+            deployment.globals().filter(|(_, options)| options.has_member(&instance.name))
+        {
+            feeds.add_global(&global.name, options.routes.tables.clone());
+        }
         let args = ReplicatorArgs {
             instance: instance.name.clone(),
             id: instance.id,
@@ -122,7 +128,7 @@ impl LocalInstance {
             ledger: Arc::new(SharedLedger::new(Ledger::default())),
             clock: clock.clone(),
             wanted: touching.map(|(channel, _)| channel.tables_at(&instance.name)).collect(),
-            feeds: deployment.captured_feeds(&instance.name),
+            feeds,
             merges: merged.map(|channel| channel.tables_at(&instance.name)).collect(),
             outgoing,
             heartbeat: instance.heartbeat,

@@ -7,11 +7,10 @@ use tokio::time::Instant;
 use weft_core::capture::pipeline::member::BarrierRound;
 use weft_core::common::stop::{Reason, StopCode};
 use weft_core::common::time::Micros;
-use weft_core::outputs::global::order::{MemberEntry, MergeWait};
+use weft_core::outputs::global::order::MemberEntry;
 use weft_core::outputs::global::release::LogMark;
 use weft_core::outputs::global::status::{LogWait, MergedMember, MergerStatus};
 
-use super::writing::{Omission, RefusedWrite};
 use super::{Merger, TICK};
 use crate::global::term::MergerRequest;
 
@@ -78,8 +77,6 @@ impl Merger<'_> {
                 running.want_round(round);
                 if self.order.has_passed(round) {
                     sync.mark = LogMark::at_end_of(&running.copy.store.listing());
-                    // A dump asks next whether a schema change is unfinished at that position.
-                    self.show();
                 }
             }
             match sync.mark.take_if(|mark| Some(mark.end) <= released) {
@@ -129,8 +126,7 @@ impl Merger<'_> {
         {
             let circle: Vec<String> =
                 self.order.waits().filter_map(|(_, wait)| wait.xid().map(ToString::to_string)).collect();
-            let (cause, trouble) = self.cause_of(wait);
-            let awaited = self.members[cause].name();
+            let (awaited, trouble) = (self.members[wait.member()].name(), self.trouble_of(wait.member()));
             let described =
                 LogWait::of_order(self.running.instance, wait, awaited, trouble.as_ref(), &circle);
             let action = if described.can_skip { SkipAction::Separate(member) } else { SkipAction::Nothing };
@@ -143,20 +139,13 @@ impl Merger<'_> {
         lasting(of_member(reason, *member), *since, SkipAction::Nothing)
     }
 
-    /// The member that causes the wait, and its problem. No round starts while any member cannot be written, so that
-    /// need not be the member whose barrier is awaited.
-    fn cause_of(&self, wait: &MergeWait) -> (usize, Option<Reason>) {
-        let (member, count) = (wait.member(), self.members.len());
+    /// Why a barrier does not arrive from this member. No round starts while any member cannot be written.
+    fn trouble_of(&self, member: usize) -> Option<Reason> {
         let frames = &self.members[member];
+        let unwritten =
+            || self.running.barriers.borrow().troubles.values().next().map(|(reason, _)| reason.clone());
         let unread = frames.trouble.as_ref().map(|trouble| trouble.reason.clone());
-        let unread = unread.or_else(|| frames.capture.status_cell.get().reason);
-        let barriers = self.running.barriers.borrow();
-        match barriers.troubles.range(..count).next() {
-            Some((other, (reason, _))) if unread.is_none() && matches!(wait, MergeWait::Barrier { .. }) => {
-                (*other, Some(reason.clone()))
-            }
-            _ => (member, unread),
-        }
+        unread.or_else(|| frames.capture.status_cell.get().reason).or_else(unwritten)
     }
 
     fn lacks_majority(&self) -> Reason {
@@ -187,7 +176,23 @@ impl Merger<'_> {
                     self.members[member].name()
                 )
             }
-            SkipAction::LeaveOut => self.leave_out(),
+            SkipAction::LeaveOut => {
+                let refused = self.refused.remove(0);
+                let statements =
+                    refused.table.as_ref().map(|table| self.schema.skip(table)).unwrap_or_default();
+                self.log_statements(statements, None);
+                match refused.table {
+                    Some(table) => format!("the rows of {table}, until its shards agree"),
+                    None => {
+                        self.skipped.push((refused.member, refused.scn));
+                        format!(
+                            "the transaction with SCN {} of {}",
+                            refused.scn,
+                            self.members[refused.member].name()
+                        )
+                    }
+                }
+            }
             SkipAction::Separate(member) => {
                 self.order.separate(member);
                 self.waiting = None;
@@ -201,26 +206,6 @@ impl Merger<'_> {
         self.counters.skips += 1;
         tracing::warn!(instance = self.running.instance, "an operator has abandoned {what}");
         Ok(what)
-    }
-
-    fn leave_out(&mut self) -> String {
-        let RefusedWrite { member, scn, omission, .. } = self.refused.remove(0);
-        let name = self.members[member].name();
-        let (statements, what) = match omission {
-            Omission::Table(table) => {
-                (self.schema.skip(&table), format!("the rows of {table}, until its shards agree"))
-            }
-            Omission::Commit => {
-                self.skipped.push((member, scn));
-                (Vec::new(), format!("the transaction with SCN {scn} of {name}"))
-            }
-            Omission::Cascades => {
-                self.cascades[member].accept();
-                (Vec::new(), format!("the rows that the foreign keys of {name} change"))
-            }
-        };
-        self.log_statements(statements, None);
-        what
     }
 
     fn skip_schema_changes(&mut self, wait: Option<LogWait>) -> Result<String, Reason> {
