@@ -17,6 +17,7 @@ use weft_core::outputs::feed::throttle::ReaderCpuBudget;
 use weft_core::transport::link::message::Pull;
 
 use crate::config::{Deployment, SinkAccess};
+use crate::copy::source::TableOrigin;
 use crate::node::error::NodeError;
 use crate::node::neighbours::Neighbours;
 use crate::node::preflight::refuse_what_cannot_work;
@@ -118,6 +119,15 @@ impl Runtime {
         }
     }
 
+    /// Where the tables are of an instance for which this node has an instance worker.
+    pub fn table_origin(&self, instance: &str) -> TableOrigin {
+        let plan = self.archives.get(instance);
+        match plan.and_then(|plan| plan.members.0.clone().zip(plan.log.0.clone())) {
+            Some((members, log)) => TableOrigin::Global(members, log),
+            None => TableOrigin::Server(self.servers[instance].clone()),
+        }
+    }
+
     /// Opens the stored state of every instance of the node's site, and prepares the actors that run for it.
     ///
     /// # Errors
@@ -134,8 +144,9 @@ impl Runtime {
         let used: Vec<_> = deployment.at_work(&node.site).collect();
         let servers = |instance: &crate::config::Instance| {
             let here = opened.iter().find(|one| one.captured.name == instance.name);
-            let known =
-                here.map_or_else(|| instance::servers(deployment, instance), |one| Ok(one.servers.clone()))?;
+            let known = here
+                .and_then(|one| one.servers.clone())
+                .map_or_else(|| instance::servers(deployment, instance), Ok)?;
             Ok((instance.name.clone(), known))
         };
         let databases = used.iter().copied().filter(|instance| instance.global.is_none());
@@ -170,8 +181,11 @@ impl Runtime {
                 .directions()
                 .any(|(channel, direction)| channel.is_two_way() && direction.to == instance)
         };
-        let switchovers = opened.iter().filter(|one| is_two_way(&one.captured.name)).map(|one| {
-            (one.captured.name.clone(), SwitchoverSlot::new(one.captured.args.clone(), one.servers.clone()))
+        let switchovers = opened.iter().filter(|one| is_two_way(&one.captured.name)).filter_map(|one| {
+            Some((
+                one.captured.name.clone(),
+                SwitchoverSlot::new(one.captured.args.clone(), one.servers.clone()?),
+            ))
         });
         let shape_sessions = deployment.apps_at(&node.site).filter_map(|(app, instance)| {
             let sessions =

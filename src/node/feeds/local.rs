@@ -48,11 +48,11 @@ pub(super) async fn open(
 ) -> Result<FeedReader, FeedError> {
     let feed = known(runtime, name)?;
     let args = capture(runtime, feed).ok_or_else(reconfigured)?;
-    let existing = Box::new(TableReader::new(args.clone(), runtime.servers[&feed.from].clone()));
+    let existing = Box::new(TableReader::new(args.clone(), runtime.table_origin(&feed.from)));
     let view = runtime.neighbours.deployment.view(feed, tables);
     let opening = async {
         let reader = FeedReader::open(args.clone(), view.clone(), after, existing).await?;
-        require_traceable(args, &runtime.servers[&feed.from], &view).await.map(|()| reader)
+        require_traceable(args, &runtime.table_origin(&feed.from), &view).await.map(|()| reader)
     };
     runtime.closed.run_until_cancelled(opening).await.ok_or_else(reconfigured)?
 }
@@ -76,7 +76,7 @@ async fn start_of(
     let view = deployment.view(feed, request.tables.clone());
     let translating = async {
         let translated = translate(args, &view, &routes, read).await?;
-        require_keys(args, &runtime.servers[&feed.from], &view).await.map(|()| translated)
+        require_keys(args, &runtime.table_origin(&feed.from), &view).await.map(|()| translated)
     };
     let (position, notice) =
         runtime.closed.run_until_cancelled(translating).await.ok_or_else(reconfigured)??;

@@ -7,7 +7,7 @@ use weft_actors::ports::Source;
 use weft_actors::ports::archive::Archive;
 use weft_mysql::global::{GlobalMembers, GlobalSource, MemberServers};
 
-use crate::config::{ConfigError, Deployment, GlobalOptions, Instance, ServerAccess};
+use crate::config::{ConfigError, Deployment, GlobalOptions, ServerAccess};
 
 /// Returns the members of the global instance `name`. It does not connect yet.
 ///
@@ -26,14 +26,13 @@ pub fn members(
     Ok(Arc::new(GlobalMembers { instance: name.to_owned(), routes: global.routes.clone(), all }))
 }
 
-/// Returns `None` if the instance is not a global one.
+/// `released` is the part of the global binlog that a majority of the nodes has.
 pub fn source(
     deployment: &Deployment,
-    instance: &Instance,
-    archive: Option<Arc<dyn Archive>>,
+    name: &str,
+    released: Arc<dyn Archive>,
     node: &str,
-) -> Result<Option<Source>, ConfigError> {
-    let Some((global, archive)) = instance.global.as_ref().zip(archive) else { return Ok(None) };
-    let members = members(deployment, &instance.name, global)?;
-    Ok(Some(Source::of(GlobalSource::new(members, archive, global.server_id, node))))
+) -> Result<Source, ConfigError> {
+    let global = deployment.global(name).expect("the caller names a global instance");
+    Ok(Source::of(GlobalSource::new(members(deployment, name, global)?, released, global.server_id, node)))
 }

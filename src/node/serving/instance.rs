@@ -20,6 +20,7 @@ use crate::config::{Deployment, Instance, ServerAccess};
 use crate::node::error::NodeError;
 use crate::node::neighbours::Neighbours;
 use crate::node::serving::context::NodeContext;
+use crate::node::serving::global_source;
 use crate::node::serving::store::InstanceStore;
 use crate::node::serving::traces::Traces;
 use weft_mysql::servers::Servers;
@@ -37,8 +38,9 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
 /// An instance whose binlog this node captures.
 pub struct LocalInstance {
     pub captured: Arc<CapturedInstance>,
-    /// Shared with the directions into the instance, so that they write to the server that is captured.
-    pub servers: Arc<Servers>,
+    /// Shared with the directions into the instance, so that they write to the server that is captured. A
+    /// global instance has none.
+    pub servers: Option<Arc<Servers>>,
 }
 
 /// Opens the stored state of every instance of this site from which a channel or feed reads.
@@ -53,7 +55,7 @@ pub fn open_all(
     let deployment = &neighbours.deployment;
     let site = &context.node.site;
     let here = deployment.instances.values().filter(|instance| instance.site == *site);
-    here.filter(|instance| instance.global.is_none() && deployment.is_source(&instance.name))
+    here.filter(|instance| deployment.is_source(&instance.name))
         .map(|instance| LocalInstance::open(context, neighbours, instance, traces))
         .collect()
 }
@@ -78,7 +80,7 @@ impl LocalInstance {
     ) -> Result<LocalInstance, NodeError> {
         let NodeContext { node, data, watermarks, clock, peers, .. } = context;
         let deployment: &Deployment = &neighbours.deployment;
-        let servers = servers(deployment, instance)?;
+        let servers = instance.global.is_none().then(|| servers(deployment, instance)).transpose()?;
         let archive = context.archives.of(data, instance).map(|archive| archive as _);
         let options = BufferOptions {
             instance: instance.name.clone(),
@@ -109,8 +111,19 @@ impl LocalInstance {
             inbound: inbound.clone(),
             buffer: buffer.clone(),
         });
-        let source = ServerSource::among(servers.clone(), &instance.name, &node.id);
-        let source = Source::of(source.with_archive(archive).with_reporter(reporter));
+        let source = match &servers {
+            Some(servers) => {
+                let source = ServerSource::among(servers.clone(), &instance.name, &node.id);
+                Source::of(source.with_archive(archive).with_reporter(reporter))
+            }
+            None => {
+                let log = context
+                    .archives
+                    .global(data, instance)
+                    .expect("an instance without servers is a global one");
+                global_source::source(deployment, &instance.name, log.released(), &node.id)?
+            }
+        };
         let relays = relays(deployment, &instance.name);
         let trace = traces.map(|traces| traces.of_source(instance, !relays.is_empty())).unwrap_or_default();
         let mut feeds = deployment.captured_feeds(&instance.name);
