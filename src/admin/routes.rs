@@ -1,6 +1,7 @@
 //! The table of all HTTP routes, each with its required role, its handler and its description for the OpenAPI
 //! document.
 
+mod globals;
 mod homes;
 mod insights;
 mod openapi;
@@ -140,6 +141,7 @@ pub fn routes() -> Vec<ApiRoute> {
         of_feeds(),
         of_binlogs(),
         waits::routes(),
+        globals::routes(),
     ];
     all.into_iter().flatten().collect()
 }
@@ -385,12 +387,6 @@ fn of_binlogs() -> Vec<ApiRoute> {
             "A time in UTC. Return this and the following files as one binlog that ends before it.",
         )])
         .giving(BodyShape::text("application/octet-stream")),
-        post(
-            "/v1/instances/{name}/skip",
-            Operator,
-            || web::to(instances::skip),
-            "Resume an instance after lost transactions, if no channel reads it",
-        ),
     ]
 }
 

@@ -34,7 +34,9 @@ pub use copy::{CopyArgs, CopyVerbArgs, StartCopyArgs};
 pub use feed::{FeedArgs, FeedVerbArgs, OneFeedArgs, ReadFeedArgs};
 pub use held::{HeldArgs, HeldVerbArgs, ListHeldArgs, PassHeldArgs, SkipHeldArgs};
 pub use home::{HomeArgs, HomeVerbArgs, MisroutedArgs, MoveHomeArgs, ShowHomeArgs};
-pub use instance::{BinlogArgs, InstanceArgs, InstanceVerbArgs, SchemaArgs, ShowInstanceArgs, SwitchArgs};
+pub use instance::{
+    BinlogArgs, InstanceArgs, InstanceVerbArgs, SchemaArgs, ShowInstanceArgs, SwitchArgs, SyncInstanceArgs,
+};
 pub use migrate::MigrateArgs;
 pub use node::{NodeArgs, NodeVerbArgs, RunNodeArgs};
 pub use switchover::SwitchoverArgs;

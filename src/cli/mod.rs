@@ -17,6 +17,7 @@ mod copy;
 mod drain;
 mod export;
 mod feed;
+mod global;
 mod held;
 mod home;
 mod instance;

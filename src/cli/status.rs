@@ -68,6 +68,9 @@ fn render(report: &StatusReport) -> Lines {
         out.gap();
         super::binlog::archives(&mut out, &report.archives);
     }
+    for archive in &report.archives {
+        archive.global.iter().for_each(|merger| super::global::status(&mut out, &archive.instance, merger));
+    }
     if !report.apps.is_empty() {
         out.gap();
         super::apps::apps(&mut out, &report.apps);

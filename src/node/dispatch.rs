@@ -17,6 +17,7 @@ use crate::node::operators::insights::TablesRequest;
 use crate::node::operators::instances::InstanceQuery;
 use crate::node::operators::migrations::MigrationRequest;
 use crate::node::operators::switchover::SwitchoverRequest;
+use crate::node::peers::global::GlobalRequest;
 use crate::node::peers::keys::{self, GossipKeys};
 use crate::node::rpc::{RequestKind, serve};
 use crate::node::view::status::NodeState;
@@ -66,6 +67,9 @@ impl CallHandler for RequestDispatcher {
                 }
                 RequestKind::Barriers => {
                     serve(own, payload, |asked| repairs.sites.router.route::<BarrierRequest>(asked)).await
+                }
+                RequestKind::Globals => {
+                    serve(own, payload, |asked| instances.0.route::<GlobalRequest>(asked)).await
                 }
                 RequestKind::Copies => {
                     serve(own, payload, |asked| repairs.sites.router.route::<CopyRequest>(asked)).await

@@ -68,12 +68,14 @@ pub enum RequestKind {
     Switchovers = b'S',
     /// Positions and watermarks, for a barrier.
     Barriers = b'W',
+    /// Waiting for a global binlog, and skipping what it waits for.
+    Globals = b'L',
     /// Table definitions, snapshot pages and fences for the sync gateway.
     Apps = b'A',
 }
 
 impl RequestKind {
-    const ALL: [RequestKind; 28] = [
+    const ALL: [RequestKind; 29] = [
         RequestKind::Group,
         RequestKind::Orders,
         RequestKind::Conflicts,
@@ -101,6 +103,7 @@ impl RequestKind {
         RequestKind::Homes,
         RequestKind::Switchovers,
         RequestKind::Barriers,
+        RequestKind::Globals,
         RequestKind::Apps,
     ];
 

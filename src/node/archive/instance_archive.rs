@@ -90,6 +90,7 @@ impl InstanceArchive {
             code: reasons.first().map(|first| first.code),
             attached,
             replicas,
+            global: self.plan.log.0.as_ref().and_then(|log| log.status()),
         }
     }
 }

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `threads` | The thread pool on which all of this runs. |
 //! | `peers` | The requests with which nodes copy archives from each other. |
+//! | `global_metrics` | The metrics of a global binlog. |
 //! | `global_log` | Starts and stops the merger of a global instance. |
 //! | `archive_lag` | Measures how far the database is ahead of the archive. |
 //! | `instance_archive` | One archive and its status. |
@@ -14,6 +15,7 @@
 mod archive_lag;
 mod files;
 mod global_log;
+mod global_metrics;
 mod instance_archive;
 mod peers;
 mod server;
@@ -41,6 +43,7 @@ use crate::admin::CommandError;
 use crate::admin::binlogs::{BinlogBytes, BinlogFile, Binlogs};
 use crate::node::rpc::Rpc;
 use crate::node::runtime::{CurrentRuntime, Runtime};
+use crate::node::serving::archive::ArchivePlan;
 use global_log::{AttendedLog, GlobalLogReply, GlobalLogRequest};
 use instance_archive::InstanceArchive;
 use peers::ArchiveReply;
@@ -82,10 +85,10 @@ impl NodeArchives {
         let outdated = |name: &String, running: &mut RunningArchive| {
             runtime.archives.get(name) != Some(&running.instance_archive.plan)
         };
-        for (name, RunningArchive { task, .. }) in self.all().extract_if(.., outdated) {
+        for (name, RunningArchive { task, instance_archive }) in self.all().extract_if(.., outdated) {
             task.abort();
             ending.push(task);
-            show(&ArchiveStatus { instance: name, ..ArchiveStatus::default() });
+            show(&instance_archive.plan, &ArchiveStatus { instance: name, ..ArchiveStatus::default() });
         }
         // Old tasks must end first, because an archive can have only one writer, and a port only one
         // listener.
@@ -161,7 +164,9 @@ impl NodeArchives {
     }
 
     pub fn measure(&self) {
-        self.status().iter().for_each(show);
+        for RunningArchive { instance_archive, .. } in self.all().values() {
+            show(&instance_archive.plan, &instance_archive.status());
+        }
     }
 
     fn known(&self, instance: &str) -> Result<Arc<InstanceArchive>, CommandError> {
@@ -235,7 +240,10 @@ fn duty(runtime: &Runtime, instance: &str) -> ArchiveDuty {
     }
 }
 
-fn show(status: &ArchiveStatus) {
+fn show(plan: &ArchivePlan, status: &ArchiveStatus) {
+    if let Some(global) = &plan.global {
+        global_metrics::show(&plan.instance, &global.members, status.global.as_ref());
+    }
     let labels = [("database", status.instance.as_str())];
     let lag_ms = status.replicas.iter().map(|replica| replica.behind_ms).max().unwrap_or(0);
     metrics::ARCHIVE_BYTES.gauge(&labels).set(status.bytes as f64);

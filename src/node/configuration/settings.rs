@@ -3,6 +3,7 @@
 //! site agree on it, and waits until all nodes run it.
 
 mod leaving;
+mod members;
 mod proposal;
 mod reuse;
 
@@ -205,6 +206,7 @@ impl ClusterSettings {
         if depth == ApplyDepth::DryRun {
             return Ok(applied);
         }
+        self.drain_leaving_members(&present, &new, &acceptance).await?;
         let edition = ConfigVersion::after(running.config.as_ref(), WallClock.now(), &self.node.site);
         let published = PublishedConfig { text: new.text().to_owned(), edition };
         match self.agree(&published, &running).await? {
@@ -225,6 +227,7 @@ impl ClusterSettings {
         let kept = self.wait_until_removed_left(&new, |site| missed.contains_key(site)).await;
         applied.missed = missed.into_iter().map(|(site, why)| format!("{site}: {why}")).collect();
         applied.missed.extend(late.into_iter().chain(kept));
+        applied.missed.extend(self.await_joining_members(&present, &new).await);
         Ok(applied)
     }
 

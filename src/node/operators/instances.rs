@@ -35,7 +35,6 @@ use crate::admin::globals::SyncedLog;
 use crate::admin::instances::{InstancePlace, Instances, SchemaQuery, SchemaView};
 use crate::admin::waits::WaitError;
 use crate::config::{Deployment, Instance, ServerAccess, edit};
-use crate::copy::source::TableOrigin;
 use crate::node::peers::forward::{self, InstanceRouter, not_open, other_release, refused};
 use crate::node::peers::global;
 use crate::node::rpc::RequestKind;
@@ -117,14 +116,7 @@ impl Instances for InstanceQueries {
 
     fn skip(&self, instance: String) -> BoxFuture<'_, Result<Option<String>, CommandError>> {
         if self.0.current.get().neighbours.deployment.global(&instance).is_some() {
-            // Its own capture stops at a gap if the log was purged while no feed read it.
-            return async move {
-                match self.0.ask(instance.clone(), InstanceQuery::Skip).await {
-                    Ok(_) => Ok(None),
-                    Err(_) => global::skip(&self.0, instance).await.map(Some),
-                }
-            }
-            .boxed();
+            return global::skip(&self.0, instance).map(|answer| answer.map(Some)).boxed();
         }
         self.0.ask(instance, InstanceQuery::Skip).map(|answer| answer.map(|_| None)).boxed()
     }
@@ -209,13 +201,12 @@ impl forward::InstanceRequest for InstanceQuery {
                 Ok(InstanceReply::Scn(scn_of(args.clone(), moment).await?.to_string()))
             }
             InstanceQuery::Look(table, time) => {
-                let look = match runtime.table_origin(instance) {
-                    TableOrigin::Server(servers) => {
-                        weft_mysql::table_snapshot::at(&servers.primary().endpoint, &table, time).await
-                    }
-                    TableOrigin::Global(members, _) => members.look(&table, time).await,
-                };
-                look.map(InstanceReply::Look).map_err(refused)
+                let servers = runtime.servers.get(instance).ok_or_else(|| not_open(runtime, instance))?;
+                let endpoint = servers.primary().endpoint;
+                weft_mysql::table_snapshot::at(&endpoint, &table, time)
+                    .await
+                    .map(InstanceReply::Look)
+                    .map_err(refused)
             }
             InstanceQuery::AlteredBy(table, since) => {
                 let since = since.parse().map_err(|_| other_release())?;
