@@ -387,6 +387,8 @@ fn of_binlogs() -> Vec<ApiRoute> {
             "A time in UTC. Return this and the following files as one binlog that ends before it.",
         )])
         .giving(BodyShape::text("application/octet-stream")),
+        get("/v1/instances/{name}/dump", Admin, || web::to(binlogs::dump), "Dump a global instance as SQL")
+            .giving(BodyShape::text("application/sql")),
     ]
 }
 

@@ -7,7 +7,7 @@ use super::apply::change;
 use super::args::{AdminArgs, CommonArgs, InstanceArgs, InstanceVerbArgs, SchemaArgs, SwitchArgs};
 use super::client::AdminClient;
 use super::text::none;
-use super::{binlog, check_instance, global, out, status};
+use super::{binlog, check_instance, dump, global, out, status};
 use crate::admin::globals::Skipped;
 use crate::admin::instances::{
     ColumnView, InstancePlace, InstanceView, SchemaView, StatementView, SwitchBody, TableView,
@@ -27,6 +27,7 @@ pub async fn run(args: &InstanceArgs) -> Result<u8, Failure> {
         InstanceVerbArgs::Switch(args) => switch(args).await,
         InstanceVerbArgs::Replicas(args) => binlog::replicas(args).await,
         InstanceVerbArgs::Binlog(args) => binlog::binlog(args).await,
+        InstanceVerbArgs::Dump(args) => dump::dump(&args.name, &args.admin).await,
         InstanceVerbArgs::Sync(args) => global::sync(args).await,
         InstanceVerbArgs::Skip(args) => skip(&args.name, &args.admin).await,
     }

@@ -15,6 +15,7 @@ mod completions;
 mod conflicts;
 mod copy;
 mod drain;
+mod dump;
 mod export;
 mod feed;
 mod global;

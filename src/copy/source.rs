@@ -2,7 +2,9 @@
 //! instance is a server or a global one.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use tokio::time::timeout;
 use weft_actors::global::GlobalLog;
 use weft_actors::node::fill::{ChunkQuery, CopyError};
 use weft_actors::ports::TargetError;
@@ -14,12 +16,24 @@ use weft_mysql::apply::table_session::TableSession;
 use weft_mysql::global::{GlobalMembers, MergedReader};
 use weft_mysql::servers::Servers;
 
+/// The callers retry, and some must reply to another node within five seconds.
+const SYNC_MAX: Duration = Duration::from_secs(3);
+
 /// Waits until a global binlog has everything that its members committed before the call. Returns its server id and end.
 ///
 /// # Errors
-/// This node does not merge.
+/// This node does not merge, or the log is stalled or far behind.
 pub async fn global_end(log: &GlobalLog) -> Result<(u32, LogPosition), TargetError> {
-    let end = log.sync().await.map_err(|why| TargetError::Unreachable(why.to_string()))?.end;
+    let behind = |_| {
+        TargetError::Unreachable(
+            "the global binlog is behind its members; run weft instance show to see why".to_owned(),
+        )
+    };
+    let end = timeout(SYNC_MAX, log.sync())
+        .await
+        .map_err(behind)?
+        .map_err(|why| TargetError::Unreachable(why.to_string()))?
+        .end;
     let server_id = log.released().listing().newest().map_or(0, |file| file.server.server_id);
     Ok((server_id, LogPosition { log_index: end.number, log_pos: end.position }))
 }

@@ -13,16 +13,15 @@ use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use jsonwebtoken::{EncodingKey, Header};
 use serde_json::json;
-use tokio::signal::unix::{SignalKind, signal};
+use weft_mysql::checked_query::CheckedQuery;
 
 use super::directory::Directory;
 use super::error::DemoError;
 use super::progress::{DemoProgress, say};
 use super::sites::{DemoNode, SITES, SitePorts};
-use super::{DemoProcesses, run, servers, settle};
+use super::{DemoProcesses, run, servers};
 use link::SiteLink;
 
-const READY_WITHIN: Duration = Duration::from_secs(60);
 const TOKEN_LASTS: Duration = Duration::from_secs(30 * 86_400);
 
 const SCHEMA: [&str; 3] = [
@@ -38,7 +37,6 @@ const CHANNEL_AND_TABLE: &str = r#"
 [channels.orders]
 between = ["sh.main", "bj.main"]
 tables = ["shop.*"]
-start = "copy"
 conflict = "merge"
 sums = ["shop.todo.likes"]
 
@@ -63,15 +61,13 @@ struct WebPorts {
 /// # Errors
 /// The demo could not start, or a node has exited.
 pub async fn serve(directory: Option<PathBuf>) -> Result<(), DemoError> {
-    let mut terminate = signal(SignalKind::terminate()).map_err(DemoError::Signals)?;
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(DemoError::Signals)?;
+    let mut interrupts = crate::Interrupts::listen()?;
     servers::require()?;
     let directory = Directory::open(directory)?;
     let mut processes = DemoProcesses::default();
-    let shown = tokio::select! {
-        shown = show(&mut processes, directory.path()) => shown,
-        _ = terminate.recv() => Ok(()),
-        _ = interrupt.recv() => Ok(()),
+    let shown = match interrupts.or(show(&mut processes, directory.path())).await {
+        Err(DemoError::Interrupted) => Ok(()),
+        shown => shown,
     };
     DemoProgress::Lines.step("stopping nodes and servers");
     let cleared = processes.clear().await;
@@ -82,6 +78,9 @@ async fn show(processes: &mut DemoProcesses, directory: &Path) -> Result<(), Dem
     let progress = DemoProgress::Lines;
     let sites =
         run::start_servers(processes, directory, SCHEMA.map(str::to_owned).to_vec(), &progress).await?;
+    // The channel needs its summed column at both sites before it starts.
+    let created = processes.servers[1].conn().await?.query_drop(SCHEMA.join("; ")).await;
+    created.map_err(|cause| DemoError::Query { site: SITES[1], doing: "creating the list", cause })?;
     // The nodes have not bound their ports yet.
     let is_taken = |port: &u16| sites.iter().any(|site| [site.peer, site.admin].contains(port));
     let free = Vec::from_iter(servers::free_ports::<10>()?.into_iter().filter(|port| !is_taken(port)));
@@ -107,8 +106,6 @@ async fn show(processes: &mut DemoProcesses, directory: &Path) -> Result<(), Dem
     for node in &mut processes.nodes {
         node.wait_until_ready().await?;
     }
-    progress.step(&format!("copying the list from site {} to the empty site {}", SITES[0], SITES[1]));
-    settle::settle(processes, READY_WITHIN).await?.map_err(DemoError::NotCopied)?;
 
     pages::start(&ports, SITES.map(|site| token(&secret, site)), link).map_err(DemoError::Listen)?;
     say("\nOpen these pages in two windows, side by side:\n");

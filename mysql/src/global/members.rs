@@ -8,7 +8,9 @@ use futures::FutureExt;
 use futures::future::try_join_all;
 use mysql_async::Error;
 use weft_actors::ports::SourceError;
+use weft_actors::ports::holding::TableAtServer;
 use weft_core::common::tables::TableName;
+use weft_core::common::time::Micros;
 use weft_core::outputs::global::route::GlobalRoutes;
 use weft_core::outputs::global::tables::{MergedListing, TablePart};
 
@@ -17,6 +19,7 @@ use crate::conn::Conn;
 use crate::connect::Endpoint;
 use crate::reusable_session::ReusableSession;
 use crate::servers::Servers;
+use crate::table_snapshot;
 
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -123,6 +126,21 @@ impl GlobalMembers {
                 listing.add(merged, TablePart { member: member.name.clone(), table }, layout, rows);
             }
         }
+    }
+
+    /// The facts about a merged table that a channel needs to run DDL. They are those of its first part.
+    ///
+    /// # Errors
+    /// A one-line description of the failure.
+    pub async fn look(&self, table: &TableName, time: Micros) -> Result<TableAtServer, String> {
+        let listing = self.list().await.map_err(|error| error.to_string())?;
+        let part = listing.0.get(table).and_then(|parts| parts.parts().next());
+        let (member, name) = part.map_or((&self.all[0], table), |part| (self.of(part), &part.table));
+        let look =
+            table_snapshot::at(&member.primary().await.map_err(|error| error.to_string())?, name, time)
+                .await?;
+        // A part may be ahead of the merged table or behind it, so the digest is one that equals no target's.
+        Ok(TableAtServer { definition: part.map(|_| "merged".to_owned()), unlogged_cascades: None, ..look })
     }
 
     /// The member that has a part from [`Self::list`].

@@ -49,6 +49,10 @@ pub enum InstanceVerbArgs {
         after_help = "Example:\n  weft instance binlog sh.main binlog.000042 --until '2026-12-17 13:45:07' > recovery.000001"
     )]
     Binlog(BinlogArgs),
+    /// Print SQL that creates and fills the tables of a global instance, and sets a replica's GTID position
+    #[command(after_help = "Example:\n  weft instance dump sh.all > all.sql\n\n\
+                            It takes no locks. Exit status: 0 if the dump is complete, 1 if it is not.")]
+    Dump(DumpInstanceArgs),
     /// Wait until a global binlog contains everything that its members have committed, and print its position
     #[command(after_help = "Example:\n  weft instance sync sh.all --timeout 2m\n\n\
                             Exit status: 0 if the log is complete, 1 if it is not. In that case, the reason is printed.")]
@@ -58,6 +62,14 @@ pub enum InstanceVerbArgs {
                             If a channel reads the instance, resynchronize the channel with weft copy start \
                             instead.")]
     Skip(SkipInstanceArgs),
+}
+
+#[derive(Debug, Clone, clap::Args)]
+pub struct DumpInstanceArgs {
+    /// Full name of the global instance, such as sh.all
+    pub name: String,
+    #[command(flatten)]
+    pub admin: AdminArgs,
 }
 
 #[derive(Debug, Clone, clap::Args)]

@@ -11,8 +11,10 @@
 //! | `instance_archive` | One archive and its status. |
 //! | `server` | Listens for replicas. |
 //! | `files` | Lists and downloads files for operators. |
+//! | `dump` | Dumps the tables of a global instance. |
 
 mod archive_lag;
+mod dump;
 mod files;
 mod global_log;
 mod global_metrics;
@@ -41,6 +43,7 @@ use weft_core::common::time::Micros;
 
 use crate::admin::CommandError;
 use crate::admin::binlogs::{BinlogBytes, BinlogFile, Binlogs};
+use crate::node::peers::forward::{InstanceRouter, known, refused};
 use crate::node::rpc::Rpc;
 use crate::node::runtime::{CurrentRuntime, Runtime};
 use crate::node::serving::archive::ArchivePlan;
@@ -200,6 +203,19 @@ impl Binlogs for NodeArchives {
 
     fn read(&self, instance: &str, file: &str, until: Option<Micros>) -> Result<BinlogBytes, CommandError> {
         files::read(&*self.known(instance)?, file, until)
+    }
+
+    fn dump(&self, instance: &str) -> Result<BinlogBytes, CommandError> {
+        let runtime = self.current.get();
+        known(&runtime, instance)?;
+        let other = || {
+            refused(format!("{instance} is not a global instance. Dump it with mysqldump or mariadb-dump"))
+        };
+        runtime.neighbours.deployment.global(instance).ok_or_else(other)?;
+        let plan = &self.known(instance)?.plan;
+        let (members, log) = plan.members.0.clone().zip(plan.log.0.as_ref()).ok_or_else(other)?;
+        let router = InstanceRouter { current: self.current.clone(), rpc: self.rpc.clone() };
+        Ok(dump::start(members, log.released(), router))
     }
 }
 

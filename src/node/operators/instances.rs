@@ -35,6 +35,7 @@ use crate::admin::globals::SyncedLog;
 use crate::admin::instances::{InstancePlace, Instances, SchemaQuery, SchemaView};
 use crate::admin::waits::WaitError;
 use crate::config::{Deployment, Instance, ServerAccess, edit};
+use crate::copy::source::TableOrigin;
 use crate::node::peers::forward::{self, InstanceRouter, not_open, other_release, refused};
 use crate::node::peers::global;
 use crate::node::rpc::RequestKind;
@@ -201,12 +202,13 @@ impl forward::InstanceRequest for InstanceQuery {
                 Ok(InstanceReply::Scn(scn_of(args.clone(), moment).await?.to_string()))
             }
             InstanceQuery::Look(table, time) => {
-                let servers = runtime.servers.get(instance).ok_or_else(|| not_open(runtime, instance))?;
-                let endpoint = servers.primary().endpoint;
-                weft_mysql::table_snapshot::at(&endpoint, &table, time)
-                    .await
-                    .map(InstanceReply::Look)
-                    .map_err(refused)
+                let look = match runtime.table_origin(instance) {
+                    TableOrigin::Server(servers) => {
+                        weft_mysql::table_snapshot::at(&servers.primary().endpoint, &table, time).await
+                    }
+                    TableOrigin::Global(members, _) => members.look(&table, time).await,
+                };
+                look.map(InstanceReply::Look).map_err(refused)
             }
             InstanceQuery::AlteredBy(table, since) => {
                 let since = since.parse().map_err(|_| other_release())?;

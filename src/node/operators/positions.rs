@@ -115,9 +115,7 @@ pub(super) async fn position(
 
 /// The end of a global binlog, or `None` if it lacks the required GTIDs.
 async fn end_of_global(log: &GlobalLog, required: &GtidPosition) -> Result<Option<BinlogEnd>, String> {
-    let behind = |_| "the global binlog is behind its members. Run weft instance show to see why".to_owned();
-    let end = tokio::time::timeout(3 * HOLD_MAX, global_end(log)).await.map_err(behind)?;
-    let (server_id, position) = end.map_err(|error| error.to_string())?;
+    let (server_id, position) = global_end(log).await.map_err(|error| error.to_string())?;
     Ok(log
         .released()
         .listing()

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 use weft_actors::global::GlobalLog;
 use weft_core::capture::binlog::resume::log_name;
+use weft_core::outputs::global::schema::UnfinishedChange;
 
 use super::forward::{InstanceRequest, InstanceRouter, known, other_release, refused, unserved};
 use crate::admin::CommandError;
@@ -29,6 +30,7 @@ pub enum GlobalRequest {
         within: Duration,
     },
     Skip,
+    Unfinished,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -38,6 +40,7 @@ pub enum GlobalReply {
     Behind(String),
     /// What was abandoned.
     Skipped(String),
+    Unfinished(Vec<UnfinishedChange>),
 }
 
 impl InstanceRequest for GlobalRequest {
@@ -60,6 +63,10 @@ impl InstanceRequest for GlobalRequest {
                         |_| Ok(GlobalReply::Behind(awaited(&log))),
                         |end| end.map(GlobalReply::Synced),
                     )
+                }
+                GlobalRequest::Unfinished => {
+                    let status = log.status().ok_or_else(|| refused(unserved(instance)));
+                    status.map(|status| GlobalReply::Unfinished(status.unfinished))
                 }
                 GlobalRequest::Skip => match timeout(SKIP_MAX, log.skip()).await {
                     Ok(skipped) => {
@@ -121,7 +128,9 @@ pub async fn sync_with(
         let why = match timeout(left + Duration::from_secs(2), asking).await {
             Ok(Ok(GlobalReply::Synced(end))) => return Ok(end),
             Ok(Ok(GlobalReply::Behind(why))) => why,
-            Ok(Ok(GlobalReply::Skipped(_))) => return Err(other_release().into()),
+            Ok(Ok(GlobalReply::Skipped(_) | GlobalReply::Unfinished(_))) => {
+                return Err(other_release().into());
+            }
             Ok(Err(error)) => error.to_string(),
             Err(_) => "the node that merges it does not respond".to_owned(),
         };
@@ -142,7 +151,21 @@ pub async fn sync_with(
 pub async fn skip(router: &InstanceRouter, instance: String) -> Result<String, CommandError> {
     match router.ask(instance, GlobalRequest::Skip).await? {
         GlobalReply::Skipped(what) => Ok(what),
-        GlobalReply::Synced(_) | GlobalReply::Behind(_) => Err(other_release()),
+        _ => Err(other_release()),
+    }
+}
+
+/// The schema changes that have not reached all shards yet.
+///
+/// # Errors
+/// No node merges the log.
+pub async fn unfinished(
+    router: &InstanceRouter,
+    instance: &str,
+) -> Result<Vec<UnfinishedChange>, CommandError> {
+    match router.ask(instance.to_owned(), GlobalRequest::Unfinished).await? {
+        GlobalReply::Unfinished(changes) => Ok(changes),
+        _ => Err(other_release()),
     }
 }
 

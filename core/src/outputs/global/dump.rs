@@ -23,7 +23,6 @@ use crate::common::byte_cursor::Malformed;
 use crate::common::catalog::system::is_shown;
 use crate::common::catalog::{Column, TableVersion};
 use crate::common::flavour::Flavour;
-use crate::common::gtid::GtidPosition;
 use crate::common::tables::{TableName, quote};
 use crate::outputs::archive::file::ArchivePosition;
 
@@ -232,9 +231,14 @@ impl SqlDump {
     }
 
     /// Returns the rest of the SQL, which gives the replica its position. A dump that ends early therefore sets none.
-    pub fn finish(mut self, file: &str, position: u64, gtids: &GtidPosition) -> String {
+    pub fn finish(mut self, file: &str, position: u64, gtids: &str) -> String {
         let set_position = match self.format.flavour {
-            Flavour::MariaDb => format!("SET GLOBAL gtid_slave_pos = '{gtids}';"),
+            // The other domains are kept. With `gtid_strict_mode`, the position must include what loading the dump has logged.
+            Flavour::MariaDb => format!(
+                "SET GLOBAL gtid_slave_pos = CONCAT('{gtids}', TRIM(TRAILING ',' FROM \
+                 REGEXP_REPLACE(CONCAT(',', @@gtid_current_pos), ',{}-[0-9]+-[0-9]+', '')));",
+                gtids.split('-').next().unwrap_or_default()
+            ),
             Flavour::MySql => format!("SET GLOBAL gtid_purged = '+{gtids}';"),
         };
         let rest = self.take();

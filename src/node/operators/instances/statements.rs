@@ -8,11 +8,10 @@ use weft_core::capture::schema_history::existence::was_seen;
 use weft_core::common::instance::DirectionName;
 use weft_core::common::scn::Scn;
 use weft_core::common::tables::TableName;
-use weft_mysql::apply::table_session::TableSession;
 
 use super::capture_of;
 use crate::admin::CommandError;
-use crate::node::peers::forward::{capture_is_behind, not_open, refused};
+use crate::node::peers::forward::{capture_is_behind, refused};
 use crate::node::runtime::Runtime;
 
 /// A timeout is harmless, because the requesting node retries.
@@ -27,8 +26,7 @@ pub async fn since(
 ) -> Result<TableHistory, CommandError> {
     let not_read = || refused(capture_is_behind(instance));
     let args = capture_of(runtime, instance).ok_or_else(not_read)?;
-    let servers = runtime.servers.get(instance).ok_or_else(|| not_open(runtime, instance))?;
-    let position = async { TableSession::open(servers.primary().endpoint, instance).await?.position().await };
+    let position = async { runtime.table_origin(instance).open(instance).await?.position().await };
     let (server_id, position) = position.await.map_err(|error| refused(error.to_string()))?;
     if !args.ledger.passed(server_id, position, READ_WITHIN).await {
         return Err(not_read());
