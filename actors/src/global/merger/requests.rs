@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use weft_core::capture::pipeline::member::BarrierRound;
 use weft_core::common::stop::{Reason, StopCode};
 use weft_core::common::time::Micros;
-use weft_core::outputs::global::order::MemberEntry;
+use weft_core::outputs::global::order::{MemberEntry, MergeWait};
 use weft_core::outputs::global::release::LogMark;
 use weft_core::outputs::global::status::{LogWait, MergedMember, MergerStatus};
 
@@ -77,6 +77,8 @@ impl Merger<'_> {
                 running.want_round(round);
                 if self.order.has_passed(round) {
                     sync.mark = LogMark::at_end_of(&running.copy.store.listing());
+                    // A dump asks next whether a schema change is unfinished at that position.
+                    self.show();
                 }
             }
             match sync.mark.take_if(|mark| Some(mark.end) <= released) {
@@ -126,7 +128,8 @@ impl Merger<'_> {
         {
             let circle: Vec<String> =
                 self.order.waits().filter_map(|(_, wait)| wait.xid().map(ToString::to_string)).collect();
-            let (awaited, trouble) = (self.members[wait.member()].name(), self.trouble_of(wait.member()));
+            let (cause, trouble) = self.cause_of(wait);
+            let awaited = self.members[cause].name();
             let described =
                 LogWait::of_order(self.running.instance, wait, awaited, trouble.as_ref(), &circle);
             let action = if described.can_skip { SkipAction::Separate(member) } else { SkipAction::Nothing };
@@ -139,13 +142,20 @@ impl Merger<'_> {
         lasting(of_member(reason, *member), *since, SkipAction::Nothing)
     }
 
-    /// Why a barrier does not arrive from this member. No round starts while any member cannot be written.
-    fn trouble_of(&self, member: usize) -> Option<Reason> {
+    /// The member that causes the wait, and its problem. No round starts while any member cannot be written, so that
+    /// need not be the member whose barrier is awaited.
+    fn cause_of(&self, wait: &MergeWait) -> (usize, Option<Reason>) {
+        let (member, count) = (wait.member(), self.members.len());
         let frames = &self.members[member];
-        let unwritten =
-            || self.running.barriers.borrow().troubles.values().next().map(|(reason, _)| reason.clone());
         let unread = frames.trouble.as_ref().map(|trouble| trouble.reason.clone());
-        unread.or_else(|| frames.capture.status_cell.get().reason).or_else(unwritten)
+        let unread = unread.or_else(|| frames.capture.status_cell.get().reason);
+        let barriers = self.running.barriers.borrow();
+        match barriers.troubles.range(..count).next() {
+            Some((other, (reason, _))) if unread.is_none() && matches!(wait, MergeWait::Barrier { .. }) => {
+                (*other, Some(reason.clone()))
+            }
+            _ => (member, unread),
+        }
     }
 
     fn lacks_majority(&self) -> Reason {
