@@ -46,6 +46,8 @@ pub const TARGETS: &[Target] = &[
         run: targets::checkpoint::run,
         heap_bytes_max: |data| 4 * MIB + 100 * data.len(),
     },
+    // Each use of a parameter holds a copy of its value.
+    Target { name: "shape", run: targets::shape::run, heap_bytes_max: |data| MIB + 4000 * data.len() },
     // Each object takes a node of a B-tree, and a value is held in several forms.
     Target { name: "tree", run: targets::tree::run, heap_bytes_max: |data| 64 * KIB + 2000 * data.len() },
     #[cfg(feature = "config")]

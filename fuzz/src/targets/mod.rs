@@ -12,6 +12,7 @@ pub mod json;
 pub mod mark;
 pub mod peer;
 pub mod rows;
+pub mod shape;
 pub mod statement;
 pub mod stream;
 pub mod tree;

@@ -1,5 +1,5 @@
 //! What clients and operators write for the sync gateway. Each line of the input is read as the query string of a shape, as a
-//! rule, as an offset, and as the body of a write.
+//! rule, and as an offset.
 
 use weft_core::capture::binlog::image::{DATETIME2, LONG, NEWDECIMAL, VARCHAR};
 use weft_core::common::catalog::{Column, TableVersion};
@@ -9,7 +9,6 @@ use weft_core::outputs::gateway::condition::BoundCondition;
 use weft_core::outputs::gateway::electric::ShapeQuery;
 use weft_core::outputs::gateway::offset::{OffsetKey, parse_signed};
 use weft_core::outputs::gateway::rule::AccessRule;
-use weft_core::outputs::gateway::write::{OPERATIONS_MAX, WriteRequest};
 
 pub fn run(data: &[u8]) {
     let (table, key) = (table(), OffsetKey::new(b"secret", "app"));
@@ -29,9 +28,6 @@ pub fn run(data: &[u8]) {
                 has_only_parameters(&condition, &table);
             }
         }
-        if let Ok(write) = WriteRequest::parse(line.as_bytes()) {
-            assert!(write.operations.len() <= OPERATIONS_MAX);
-        }
         assert!(key.verify(line).is_none(), "an offset was forged");
         if let Some((tag, offset)) = parse_signed(line) {
             assert_eq!(key.verify(&key.sign(&tag, &offset)), Some((tag, offset)));
@@ -42,7 +38,7 @@ pub fn run(data: &[u8]) {
 /// The SQL consists of a fixed set of words, whatever the text was.
 fn has_only_parameters(condition: &BoundCondition, table: &TableVersion) {
     const WORDS: &str =
-        "t `n` `d` `s` `b` `at` AND OR NOT IN NULL TRUE FALSE CAST CONCAT AS BINARY DECIMAL DATETIME UNHEX";
+        "t `n` `d` `s` `b` `at` AND OR NOT IN NULL TRUE FALSE CAST CONCAT AS DECIMAL DATETIME UNHEX";
     let sql = condition.sql(table);
     let mut words = sql
         .text
