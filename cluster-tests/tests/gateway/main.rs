@@ -4,5 +4,7 @@
 mod listener;
 mod operations;
 mod operator;
+mod read_types;
+mod reading;
 mod tree;
 mod writing;

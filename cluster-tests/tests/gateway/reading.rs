@@ -16,12 +16,9 @@ use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use crate::operator::run_script;
-
 on_both_flavours! {
     two_hundred_clients_equal_their_queries_while_eight_sessions_write
     no_client_gets_what_its_rule_hides
-    a_user_whose_name_differs_only_in_its_spelling_is_another_user
     ddl_and_changed_claims_reset_only_the_clients_of_their_table
     slow_killed_nodes_and_a_promoted_replica_reset_no_client
     slow_clients_drop_the_rows_that_the_database_has_lost
@@ -94,42 +91,16 @@ async fn no_client_gets_what_its_rule_hides(flavour: Flavour) {
     GatewayWorld::start(flavour, TABLES, RULES).await.script("read-access.js", Value::Null).await;
 }
 
-async fn a_user_whose_name_differs_only_in_its_spelling_is_another_user(flavour: Flavour) {
-    let mut tables = "CREATE DATABASE shop COLLATE utf8mb4_general_ci; USE shop; CREATE TABLE numbered (id INT PRIMARY KEY); \
-                      CREATE TABLE bytes (id VARBINARY(20) PRIMARY KEY); \
-                      CREATE TABLE friend (id INT PRIMARY KEY, user_id VARCHAR(20), owner VARCHAR(20))"
-        .to_owned();
-    let exposed = |table: &str, columns: &[&str], rule: &str| {
-        format!(
-            "[apps.shop.tables.\"shop.{table}\"]\ncolumns = {columns:?}\nread = {rule:?}\nwrite = {rule:?}\n"
-        )
-    };
-    let mut config = exposed("numbered", &["id"], "id = $sub") + &exposed("bytes", &["id"], "id = $sub");
-    for (table, rule) in [
-        ("owned", "owner = $sub"),
-        ("others", "owner <> $sub"),
-        ("shared", "owner IN (SELECT owner FROM shop.friend WHERE user_id = $sub)"),
-        ("unblocked", "owner NOT IN (SELECT owner FROM shop.friend WHERE user_id = $sub)"),
-    ] {
-        tables += &format!("; CREATE TABLE {table} (id INT PRIMARY KEY, owner VARCHAR(20), KEY (owner))");
-        config += &exposed(table, &["id", "owner"], rule);
-    }
-    GatewayWorld::start(flavour, &tables, &config).await.script("read-identity.js", Value::Null).await;
-}
-
 async fn ddl_and_changed_claims_reset_only_the_clients_of_their_table(flavour: Flavour) {
-    run_script(&mut GatewayWorld::start(flavour, TABLES, RULES).await, "read-resets.js", Value::Null).await;
-}
-
-#[tokio::test]
-async fn a_full_window_resets_only_the_clients_that_need_its_lost_changes() {
-    let config = format!("{RULES}[apps.shop.limits]\nwindow = \"1MiB\"\n");
-    run_script(
-        &mut GatewayWorld::start(Flavour::MariaDb, TABLES, &config).await,
-        "read-window.js",
-        Value::Null,
-    )
-    .await;
+    let restart = async |world: &mut GatewayWorld, _: Value| {
+        world.deployment.kill9(0);
+        world.start_nodes().await;
+        Value::Null
+    };
+    GatewayWorld::start(flavour, TABLES, RULES)
+        .await
+        .script_with("read-resets.js", Value::Null, restart)
+        .await;
 }
 
 #[tokio::test]
@@ -143,9 +114,8 @@ async fn an_application_at_its_limits_does_not_affect_another() {
 
 /// Starts a site whose instance has a replica, which becomes the second of the world's servers. Weft's account may only read
 /// the application's tables.
-pub async fn start_with_replica(plan: GatewayPlan) -> GatewayWorld {
-    let flavour = plan.flavour;
-    let mut world = plan.prepare().await;
+async fn with_replica(flavour: Flavour, nodes: usize) -> GatewayWorld {
+    let mut world = GatewayPlan { flavour, nodes, ..GatewayPlan::new(TABLES, RULES) }.prepare().await;
     let replica = Server::start(ServerOptions::of(flavour, 13).gtid_domain(11).arg("--read-only=ON")).await;
     let (primary, rights) = (&world.servers[0], flavour.global_rights());
     let account = format!(
@@ -171,17 +141,6 @@ pub async fn start_with_replica(plan: GatewayPlan) -> GatewayWorld {
     wait_replicated(&world).await;
     world.start_nodes().await;
     world
-}
-
-async fn with_replica(flavour: Flavour, nodes: usize) -> GatewayWorld {
-    start_with_replica(GatewayPlan { flavour, nodes, ..GatewayPlan::new(TABLES, RULES) }).await
-}
-
-/// Replaces the primary by its replica, without losing a commit.
-pub async fn switch_to_replica(world: &mut GatewayWorld) {
-    world.servers[0].execute("SET GLOBAL read_only = ON").await;
-    stop_replica(world).await;
-    promote(world).await;
 }
 
 async fn wait_replicated(world: &GatewayWorld) {
@@ -217,7 +176,9 @@ async fn slow_killed_nodes_and_a_promoted_replica_reset_no_client(flavour: Flavo
             world.deployment.wait_ready(node as usize).await;
             world.wait_ready(node as usize).await;
         } else {
-            switch_to_replica(world).await;
+            world.servers[0].execute("SET GLOBAL read_only = ON").await;
+            stop_replica(world).await;
+            promote(world).await;
         }
         Value::Null
     };
