@@ -40,6 +40,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "peer", run: targets::peer::run, heap_bytes_max: |data| MIB + 500 * data.len() },
     // Incomplete messages from up to 256 node incarnations may wait for their other parts.
     Target { name: "gossip", run: targets::gossip::run, heap_bytes_max: |data| 4 * MIB + 500 * data.len() },
+    Target { name: "broker", run: targets::broker::run, heap_bytes_max: |data| KIB + 10 * data.len() },
     Target { name: "mark", run: targets::mark::run, heap_bytes_max: |data| 64 * KIB + 100 * data.len() },
     Target {
         name: "checkpoint",

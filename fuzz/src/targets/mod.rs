@@ -1,5 +1,6 @@
 //! The fuzz targets, with one file for each.
 
+pub mod broker;
 pub mod checkpoint;
 pub mod client;
 #[cfg(feature = "config")]

@@ -64,7 +64,6 @@ impl<'a> BrokerMessage<'a> {
         let bytes = names.iter().map(|name| 1 + name.len()).sum::<usize>()
             + self.datagrams.iter().map(|datagram| 2 + datagram.len()).sum::<usize>();
         let mut out = Vec::with_capacity(BODY_OFFSET + bytes);
-        out.push(VERSION);
         out.resize(BODY_OFFSET, 0);
         for name in names {
             out.push(u8::try_from(name.len()).expect("names have at most 64 bytes"));
@@ -75,8 +74,7 @@ impl<'a> BrokerMessage<'a> {
             out.extend_from_slice(&length.to_le_bytes());
             out.extend_from_slice(datagram);
         }
-        let checksum = xxh3_64(&out[BODY_OFFSET..]);
-        out[1..BODY_OFFSET].copy_from_slice(&checksum.to_le_bytes());
+        seal(&mut out);
         out
     }
 
@@ -105,6 +103,13 @@ impl<'a> BrokerMessage<'a> {
         }
         None
     }
+}
+
+/// Writes the version and the checksum into the first nine bytes of a message.
+pub fn seal(message: &mut [u8]) {
+    let checksum = xxh3_64(&message[BODY_OFFSET..]);
+    message[0] = VERSION;
+    message[1..BODY_OFFSET].copy_from_slice(&checksum.to_le_bytes());
 }
 
 fn name<'a>(rest: &mut &'a [u8]) -> Option<&'a str> {
