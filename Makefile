@@ -40,7 +40,7 @@ test-all: test-deps lint short-demo
 	./scripts/test-versions
 	./scripts/differential 20m
 	$(MAKE) simulate COUNT=1000 FROM=1000
-	for scene in foreign-keys ddl rules repair feeds archive; do $(MAKE) simulate COUNT=200 FROM=1000 SCENE=$$scene || exit; done
+	for scene in foreign-keys ddl rules repair feeds archive broker; do $(MAKE) simulate COUNT=200 FROM=1000 SCENE=$$scene || exit; done
 	$(MAKE) fuzz FOR=5m
 	$(MAKE) test-release
 

@@ -255,6 +255,12 @@ fn a_sink_that_commits_messages_without_their_progress_gets_them_twice() {
 }
 
 #[test]
+fn sites_that_share_only_a_faulty_broker_end_equal() {
+    let situations = [BrokerLost, BrokerRepeated, NodeCrash, TakenOver, LinkCut];
+    holds(Scene::Broker, &[Shape::Pair, Shape::OneWay], 4, &situations);
+}
+
+#[test]
 fn every_node_archives_the_history_of_the_primary_whatever_fails() {
     holds(Scene::Archive, &[Shape::Pair], 4, &[ArchiveSeamRead, ArchiveTailLost, ArchiveMirrored]);
 }

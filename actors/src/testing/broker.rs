@@ -49,6 +49,17 @@ impl BrokerFaults {
         bytes_per_second: None,
     };
 
+    /// Decides the fate of one message, and returns the delay of each copy that arrives.
+    pub fn draw_delays(&self, random: &mut StdRng) -> Vec<Duration> {
+        let copies =
+            if random.random_bool(self.lost) { 0 } else { 1 + u8::from(random.random_bool(self.duplicated)) };
+        let delay = |_| match random.random_bool(self.held) {
+            true => BrokerFaults::HELD_FOR,
+            false => random.random_range(self.delay_min..=self.delay_max),
+        };
+        (0..copies).map(delay).collect()
+    }
+
     /// A broker whose only fault is that each message takes this long.
     pub fn delay(one_way: Duration) -> BrokerFaults {
         BrokerFaults { delay_min: one_way, delay_max: one_way, ..BrokerFaults::default() }
@@ -177,14 +188,7 @@ impl MemoryBroker {
                 leaves = leaves.max(*free) + Duration::from_secs_f64(message.len() as f64 / speed as f64);
                 *free = leaves;
             }
-            if contents.random.random_bool(faults.lost) {
-                return;
-            }
-            for _ in 0..1 + u8::from(contents.random.random_bool(faults.duplicated)) {
-                let delay = match contents.random.random_bool(faults.held) {
-                    true => BrokerFaults::HELD_FOR,
-                    false => contents.random.random_range(faults.delay_min..=faults.delay_max),
-                };
+            for delay in faults.draw_delays(&mut contents.random) {
                 contents.store(queue, leaves + delay, message.clone());
             }
         });

@@ -165,6 +165,10 @@ pub enum Situation {
     ArchiveSeamRead,
     /// It found the archive complete at all nodes of a site that has several.
     ArchiveMirrored,
+    /// The broker between the sites lost a message.
+    BrokerLost,
+    /// The broker delivered a message twice.
+    BrokerRepeated,
 }
 
 thread_local! {

@@ -57,6 +57,8 @@ pub enum Scene {
     Feeds,
     /// The nodes archive their binlogs, in one of the other scenes. It runs only if it is asked for.
     Archive,
+    /// The sites share only a faulty message broker, in one of the other scenes. It runs only if it is asked for.
+    Broker,
 }
 
 impl Scene {
@@ -65,7 +67,8 @@ impl Scene {
     }
 
     fn runs_only_on_request(self) -> bool {
-        matches!(self, Scene::ForeignKeys | Scene::Ddl | Scene::Rules) || !self.service_bases().is_empty()
+        matches!(self, Scene::ForeignKeys | Scene::Ddl | Scene::Rules | Scene::Broker)
+            || !self.service_bases().is_empty()
     }
 
     /// If the scene is one of the [services](super::services), the scenes that may provide its nodes and faults.
@@ -90,7 +93,9 @@ impl Scene {
             Scene::Clocks => &[Pair, Pair, Mesh, Chain, LongChain, Star, Tail],
             Scene::Conflicts | Scene::Window => &[Pair, Mesh, Chain, LongChain, Star, Tail, Changing],
             Scene::Merge | Scene::Rules => &[Pair, Mesh],
-            Scene::Gap | Scene::ForeignKeys | Scene::Ddl => &[OneWay, Pair, Pair, Mesh, Chain],
+            Scene::Gap | Scene::ForeignKeys | Scene::Ddl | Scene::Broker => {
+                &[OneWay, Pair, Pair, Mesh, Chain]
+            }
             Scene::Repair | Scene::Feeds | Scene::Archive => &[Pair, Pair, Mesh, Chain],
             Scene::Copy => &[OneWay, OneWay, Pair, Chain],
             Scene::Crashes | Scene::Failover | Scene::Refill => {
@@ -147,6 +152,8 @@ pub(super) struct Setup {
     pub shape: Shape,
     pub mutation: Option<Mutation>,
     pub merges: bool,
+    /// The nodes of different sites connect through a message broker.
+    pub is_brokered: bool,
     /// If there are any, applications write only the linked tables.
     pub foreign_keys: Vec<ModelKey>,
     /// Now and then they delete a row with `foreign_key_checks = 0`.
@@ -226,7 +233,8 @@ impl Setup {
         let scene = options.scene.unwrap_or_else(|| one_of(rng, &scenes));
         let shape = options.shape.unwrap_or_else(|| one_of(rng, scene.shapes()));
         let (merges, is_linked) = (scene == Scene::Merge, scene == Scene::ForeignKeys);
-        let scene = if merges || is_linked { one_of(rng, &MIXED_IN) } else { scene };
+        let is_brokered = scene == Scene::Broker;
+        let scene = if merges || is_linked || is_brokered { one_of(rng, &MIXED_IN) } else { scene };
         let scene =
             if matches!(scene, Scene::Ddl | Scene::Rules) { one_of(rng, &BASE_SCENES) } else { scene };
         let service = Some(scene).filter(|scene| !scene.service_bases().is_empty());
@@ -240,6 +248,7 @@ impl Setup {
             shape,
             mutation: options.mutation,
             merges,
+            is_brokered,
             foreign_keys: if is_linked { ModelKey::draw_all(rng) } else { Vec::new() },
             skips_checks: is_linked && rng.random_bool(0.3),
             ddl: None,
@@ -315,7 +324,12 @@ impl Setup {
                     self.consistency = Consistency::Transaction;
                 }
             }
-            Scene::Crashes | Scene::Merge | Scene::ForeignKeys | Scene::Ddl | Scene::Rules => {}
+            Scene::Crashes
+            | Scene::Merge
+            | Scene::ForeignKeys
+            | Scene::Ddl
+            | Scene::Rules
+            | Scene::Broker => {}
             Scene::Repair | Scene::Feeds | Scene::Archive => unreachable!("a service runs in another scene"),
             Scene::Copy => (self.eras, self.apart) = (10, false),
             Scene::Clocks => {

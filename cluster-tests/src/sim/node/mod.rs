@@ -133,7 +133,12 @@ impl NodeIncarnation {
     async fn run(self, mut leave: watch::Receiver<bool>) {
         let NodeIncarnation { node, running, left, handle } = self;
         let (telling, members) = watch::channel(Arc::<Members>::default());
-        let peers = node.net.peers_of(&node.name);
+        let (link, peers) = if node.setup.is_brokered {
+            let (link, peers) = node.net.peers_behind_broker(LocalIdentity::new(CLUSTER, &node.name));
+            (Some(link), peers)
+        } else {
+            (None, node.net.peers_of(&node.name))
+        };
         let clock: Arc<dyn Clock> = Arc::new(node.clock.clone());
         let workers = node.workers(&ProcessPorts { peers: &peers, clock: &clock, members: &members });
         node.start_copier(&workers[0]);
@@ -175,6 +180,10 @@ impl NodeIncarnation {
             status: Arc::new(String::new),
             answers: Some(Arc::new(group.clone())),
         };
+        if let Some(link) = link.clone() {
+            let (server, never_hangs_up) = (server.clone(), watch::channel(()).1);
+            tokio::spawn(async move { link.run(server, never_hangs_up).await });
+        }
         let accept = move |stream| {
             let server = server.clone();
             handle.spawn(async move { server.serve(stream).await });
@@ -197,6 +206,9 @@ impl NodeIncarnation {
         membership.leave(DRAIN_MAX).await;
         speaking.abort();
         group.stop().await;
+        if let Some(link) = link {
+            link.close().await;
+        }
         net.hang_up(&name);
         let _ = left.set(());
     }

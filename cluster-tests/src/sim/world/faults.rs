@@ -121,7 +121,13 @@ fn kinds(setup: &Setup) -> Vec<FaultKind> {
         Scene::Refill => kinds.extend([IsolateSite; 10]),
         Scene::Gap if setup.fails_over => kinds.extend([CrashServer; 4]),
         Scene::Gap => kinds.extend([PurgeBinlogs; 4]),
-        Scene::Conflicts | Scene::Window | Scene::Merge | Scene::ForeignKeys | Scene::Ddl | Scene::Rules => {}
+        Scene::Conflicts
+        | Scene::Window
+        | Scene::Merge
+        | Scene::ForeignKeys
+        | Scene::Ddl
+        | Scene::Rules
+        | Scene::Broker => {}
         Scene::Repair | Scene::Feeds | Scene::Archive => unreachable!("a service runs in another scene"),
     }
     if setup.fails_over {
