@@ -33,6 +33,17 @@ groups:
             replicated into or out of the site's databases. Run `weft ready` against a node to see what it is waiting for.
             Start the nodes that are down, or fix the network between their `peer` addresses (TCP and UDP).
 
+      - alert: WeftBrokerUnreachable
+        expr: weft_broker_up == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Node {{ $labels.instance }} cannot use the message broker {{ $labels.broker }}"
+          runbook: >-
+            The node cannot exchange changes with the sites behind this broker. Run `weft status` against the node to see
+            the reason. Start the broker, restore the network to it, or fix the key that the reason names. The changes
+            wait in the event buffers, and replication resumes automatically. See docs/reference/brokers.md.
+
       - alert: WeftNodeDown
         expr: up{job="weft"} == 0
         for: 1m

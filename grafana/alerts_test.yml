@@ -685,3 +685,17 @@ tests:
             value: 1
           - labels: 'ALERTS{alertname="WeftGlobalSchemaChangeUnfinished", alertstate="firing", severity="warning", database="sh.all"}'
             value: 1
+
+  - name: a node that has lost its broker fires an alert, and a connected one does not
+    interval: 15s
+    input_series:
+      - series: 'weft_broker_up{broker="bus", instance="sh-1"}'
+        values: "1x4 0x20"
+      - series: 'weft_broker_up{broker="bus", instance="sh-2"}'
+        values: "1x24"
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 4m
+        exp_samples:
+          - labels: 'ALERTS{alertname="WeftBrokerUnreachable", alertstate="firing", severity="critical", broker="bus", instance="sh-1"}'
+            value: 1

@@ -41,6 +41,7 @@ pub enum Health {
 #[derive(Clone, Copy)]
 enum SeriesTest {
     AboveZero,
+    Zero,
     /// A counter has increased within this time.
     Rose(Duration),
 }
@@ -60,8 +61,8 @@ const fn series(rule: &'static str, metric: &'static str, test: SeriesTest) -> S
     SeriesRule { rule, metric, only: None, test, of_node: false }
 }
 
-const SERIES_RULES: [SeriesRule; 17] = {
-    use SeriesTest::{AboveZero, Rose};
+const SERIES_RULES: [SeriesRule; 18] = {
+    use SeriesTest::{AboveZero, Rose, Zero};
     let stopped: Option<(&str, &[&str])> = Some(("state", &["stopped"]));
     let minute = Duration::from_secs(60);
     [
@@ -70,6 +71,7 @@ const SERIES_RULES: [SeriesRule; 17] = {
             ..series("WeftBufferNotWritable", metrics::BUFFER_WRITE_FAILURES.name, Rose(minute))
         },
         SeriesRule { only: stopped, ..series(CHANNEL_STOPPED, metrics::CHANNEL_STATE.name, AboveZero) },
+        SeriesRule { of_node: true, ..series("WeftBrokerUnreachable", metrics::BROKER_UP.name, Zero) },
         series(TABLES_HELD, metrics::CHANNEL_HELD.name, AboveZero),
         series("WeftInsertsMeet", metrics::SHARD_INSERTS_MET.name, Rose(QUARTER_HOUR)),
         series("WeftWriteLost", metrics::SHARD_LOSSES.name, Rose(QUARTER_HOUR)),
@@ -164,6 +166,7 @@ impl SymptomFinder {
         let alert = Alert { rule: rule.rule.to_owned(), site: self.site.clone(), labels };
         let is_wrong = match rule.test {
             SeriesTest::AboveZero => value > 0.0,
+            SeriesTest::Zero => value == 0.0,
             SeriesTest::Rose(within) if value > 0.0 => {
                 let (last, rose) = self.counters.entry(alert.clone()).or_insert((value, now));
                 if std::mem::replace(last, value) < value {
@@ -240,6 +243,7 @@ mod tests {
                 _ if rule == CHANNEL_STOPPED => {
                     format!("{metric}{{state=\"stopped\"}} == 1 unless ignoring (state) {STALLED} == 1")
                 }
+                (SeriesTest::Zero, _) => format!("{metric} == 0"),
                 (SeriesTest::AboveZero, None) => format!("{metric} > 0"),
                 (SeriesTest::AboveZero, Some((name, of))) => format!("{metric}{{{name}=\"{}\"}} == 1", of[0]),
                 (SeriesTest::Rose(within), only) => {
@@ -278,6 +282,7 @@ mod tests {
             sample("weft_global_stalled", &[database], 1.0),
             sample("weft_global_omitted_tables", &[database], 1.0),
             sample("weft_global_partial_xa_transactions_total", &[database], 1.0),
+            sample("weft_broker_up", &[("broker", "bus")], 0.0),
             sample("weft_orphans_unresolved", &[channel, database], 1.0),
             sample("weft_gateway_broken_tables", &[("app", "shop")], 1.0),
             sample("weft_feed_state", &[("feed", "f"), ("state", "stopped")], 1.0),

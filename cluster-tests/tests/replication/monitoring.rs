@@ -116,7 +116,9 @@ fn queries() -> Vec<(String, String)> {
     let alerts = std::fs::read_to_string(grafana().join("alerts.yml")).expect("text");
     let watched = alerts.lines().filter(|line| line.trim_start().starts_with("expr:"));
     let words = watched.flat_map(|line| line.split(|c: char| !c.is_ascii_alphanumeric() && c != '_'));
-    let metrics: BTreeSet<&str> = words.filter(|word| word.starts_with("weft_")).collect();
+    // These sites have no message broker. The tests of `brokered` read that metric.
+    let metrics: BTreeSet<&str> =
+        words.filter(|word| word.starts_with("weft_") && *word != "weft_broker_up").collect();
     queries.extend(metrics.into_iter().map(|name| ("alerts.yml".to_owned(), format!("count({name})"))));
     queries
 }

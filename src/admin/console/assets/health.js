@@ -57,10 +57,14 @@ export function sites(report) {
   });
 }
 
+/** The message brokers to which a node is not connected. */
+export const lostBrokers = (node) => (node.brokers ?? []).filter((one) => one.state !== "connected");
+
 /** The icon and the word for the state of a node. */
 export function nodeState(node) {
   if (!node.alive) return ["stopped", "unreachable"];
   if (node.reason) return ["bad", "not working"];
+  if (lostBrokers(node).length > 0) return ["bad", "no broker"];
   return node.drained ? ["paused", "drained"] : ["good", "healthy"];
 }
 
@@ -182,6 +186,8 @@ function ofSite(site) {
     const link = pageOf("node", node.id);
     if (!node.alive) return finding("warn", `Node ${node.id} is unreachable`, site.leader && `The other nodes of site ${site.name} take over its work.`, link);
     if (node.reason) return finding("bad", `Node ${node.id} is not working`, node.reason, link);
+    const lost = lostBrokers(node)[0];
+    if (lost) return finding("bad", `Node ${node.id} cannot use the message broker ${lost.name}`, lost.reason, link);
     return node.drained && finding("note", `Node ${node.id} is drained`, "The node serves no database until you return it to service.", link);
   };
   return [...site.nodes.map(ofNode), site.nodes.length > 0 && !site.leader && finding("bad", `Site ${site.name} has no leader`, "A majority of its nodes must be running and able to reach each other.")];
