@@ -5,6 +5,8 @@
 #[cfg(feature = "servers")]
 pub mod bench;
 #[cfg(feature = "servers")]
+pub mod brokers;
+#[cfg(feature = "servers")]
 pub mod browser;
 #[cfg(feature = "servers")]
 pub mod collector;

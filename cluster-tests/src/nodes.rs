@@ -179,7 +179,7 @@ impl Deployment {
         channels: &str,
     ) -> Deployment {
         let mut text = "cluster = \"test\"\n".to_owned();
-        if sites.iter().any(|site| site.host.is_some()) {
+        if sites.iter().any(|site| site.host.is_some()) || channels.contains("[brokers.") {
             let token = directory.path().join("token");
             fs::write(&token, "a secret of thirty-two letters or so").expect("writable");
             fs::set_permissions(token, Permissions::from_mode(0o600)).expect("it is ours");

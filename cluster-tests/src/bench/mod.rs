@@ -5,12 +5,13 @@
 //! workload, so that each run starts from the same state. [`native`] and [`weft`] catch up with it, and
 //! [`comparison`] compares the two.
 //!
-//! [`binlog`], [`capture`], [`copy`], [`feed`], [`gateway`], [`two_ways`], [`foreign_keys`], [`latency_comparison`], [`scale`],
+//! [`binlog`], [`broker`], [`capture`], [`copy`], [`feed`], [`gateway`], [`two_ways`], [`foreign_keys`], [`latency_comparison`], [`scale`],
 //! [`traffic`], [`global`] and [`distance`] measure Weft's other performance targets. [`report`] and [`plot`] print the
 //! results.
 
 pub mod backlog;
 pub mod binlog;
+pub mod broker;
 pub mod capture;
 pub mod comparison;
 pub mod copy;

@@ -13,7 +13,7 @@ use cluster_tests::bench::global::GlobalBench;
 use cluster_tests::bench::prepared::Prepared;
 use cluster_tests::bench::report::Report;
 use cluster_tests::bench::{
-    binlog, capture, copy, distance, feed, foreign_keys, gateway, latency_comparison, readers, scale,
+    binlog, broker, capture, copy, distance, feed, foreign_keys, gateway, latency_comparison, readers, scale,
     traffic, two_ways,
 };
 use cluster_tests::servers::Flavour;
@@ -66,6 +66,8 @@ enum BenchPart {
     Ledger,
     /// A long line between the sites; needs root.
     Distance,
+    /// Through RabbitMQ against a direct link, and through a broker with faults.
+    Broker,
 }
 
 impl BenchPart {
@@ -203,6 +205,7 @@ async fn measure(args: &BenchArgs, part: BenchPart, flavour: Flavour, report: &m
         BenchPart::Ledger if flavour == Flavour::MariaDb => scale::ledger(percent).await,
         BenchPart::Gateway if flavour == Flavour::MariaDb => gateway::measure(percent, rounds).await,
         BenchPart::Distance if flavour == Flavour::MariaDb => distance::measure(percent, rounds).await,
+        BenchPart::Broker if flavour == Flavour::MariaDb => broker::measure(percent, rounds).await,
         _ => Vec::new(),
     });
 }

@@ -72,12 +72,18 @@ impl RabbitMqServer {
         self.port.number()
     }
 
+    /// `rabbitmqctl` for this server.
+    pub fn control_command(&self) -> Command {
+        let mut command = Command::new(PROGRAM.replace("rabbitmq-server", "rabbitmqctl"));
+        command.args(["--node", "weft@localhost", "--silent"]);
+        command.env("HOME", self.directory.path()).env("ERL_EPMD_PORT", self.epmd_port.number().to_string());
+        command
+    }
+
     /// Runs `rabbitmqctl`, and returns what it prints.
     pub fn control(&self, arguments: &[&str]) -> String {
-        let mut command = Command::new(PROGRAM.replace("rabbitmq-server", "rabbitmqctl"));
-        command.args(["--node", "weft@localhost", "--silent"]).args(arguments);
-        command.env("HOME", self.directory.path()).env("ERL_EPMD_PORT", self.epmd_port.number().to_string());
-        let output = command.output().expect("it is installed with the server");
+        let output =
+            self.control_command().args(arguments).output().expect("it is installed with the server");
         assert!(output.status.success(), "{output:?}");
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
