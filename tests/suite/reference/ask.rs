@@ -129,6 +129,7 @@ fn required(path: &str, keys: &[(String, Shape)]) -> Vec<String> {
             Shape::Choice(texts) => Value::String(texts[0].clone()),
             Shape::List(_) => Value::Array(Vec::new()),
             Shape::Named(_) => Value::Table(Table::new()),
+            Shape::Other(words) if words.contains("number") => Value::Integer(1),
             _ => Value::String(ODD.to_owned()),
         };
         given.insert(name, value);
@@ -152,6 +153,10 @@ pub fn with(path: &str, value: Value) -> Result<Deployment, ConfigProblem> {
             "all = { binlog = {}, global = { members = ['sh.main'], tables = ['a.*'], server_id = 7 } }";
         let instances = file["sites"]["sh"]["instances"].as_table_mut().expect("a table");
         instances.extend(all.parse::<Table>().expect("TOML"));
+    }
+    if path.starts_with("brokers.") {
+        let broker = "token_file = 'token'\nbrokers.NAME = { url = 'nats://mq', sites = ['sh', 'bj'] }";
+        file.extend(broker.parse::<Table>().expect("TOML"));
     }
     if path.starts_with("homes.") {
         let map = "homes.NAME = { channel = 'orders', tables = { 'shop.t' = 'id' }, by = 'modulo', buckets = 2, \

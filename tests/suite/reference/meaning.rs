@@ -481,6 +481,33 @@ pub const KEYS: &[(&str, &str, &str)] = &[
          names no longer follow the data through statements up to it",
     ),
     (
+        "brokers.NAME.url",
+        "",
+        "`amqp[s]://USER@HOST/VHOST`, `nats[+tls]://USER@HOST` or `sqs[+http]://HOST/ACCOUNT`",
+    ),
+    (
+        "brokers.NAME.sites",
+        "",
+        "Two or more sites. Their nodes reach each other's sites only through the broker",
+    ),
+    ("brokers.NAME.password_file", "", "A file with the password, which replaces the one in `url`"),
+    ("brokers.NAME.ca", "", "A PEM file with CAs that are trusted in addition to the public ones"),
+    ("brokers.NAME.cert", "", "A PEM file with a client certificate for the broker"),
+    ("brokers.NAME.key", "", "A PEM file with the private key of `cert`"),
+    ("brokers.NAME.allow_plaintext", "false", "Allows a password to be sent to another machine without TLS"),
+    (
+        "brokers.NAME.credentials_file",
+        "",
+        "For SQS: an AWS credentials file. Without it, the `AWS_` variables apply",
+    ),
+    ("brokers.NAME.region", "", "The AWS region, which SQS requires"),
+    (
+        "brokers.NAME.prefix",
+        "",
+        "Each node reads the queue `PREFIX-NODE`. The default is `weft-CLUSTER-NAME`",
+    ),
+    ("brokers.NAME.delay_max", "\"5s\"", "The longest round trip through the broker that is not a failure"),
+    (
         "sinks.NAME.url",
         "",
         "`kafka://HOST:PORT,…`, `amqp://USER@HOST/VHOST`, `redis://HOST`, `redis+sentinel://HOST,…/NAME` \

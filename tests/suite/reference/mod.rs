@@ -154,6 +154,7 @@ fn a_default_that_is_written_out_changes_nothing() {
         // The same section without the key.
         let (beside, value) = match path {
             _ if path.contains(".webhook.") => ("channels.NAME.webhook.url", "\"http://127.0.0.1:9000/\""),
+            _ if path.starts_with("brokers.") => ("brokers.NAME.url", "\"nats://mq\""),
             _ if path.starts_with("homes.") => ("homes.NAME.by", "\"modulo\""),
             _ if path.starts_with("tracing.") => ("tracing.url", "\"http://127.0.0.1:4318\""),
             _ if path.starts_with("sinks.") || path.starts_with("feeds.") => ("feeds.NAME.to", "\"NAME\""),

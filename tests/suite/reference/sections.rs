@@ -104,6 +104,11 @@ pub const SECTIONS: &[(&str, &str)] = &[
         "Renames, filters or masks the rows of one table. See [Transforms](reference/transforms.md).",
     ),
     (
+        "brokers.NAME",
+        "A [message broker](reference/brokers.md) that carries all traffic between some sites. It requires \
+         `token_file`. Nodes read this section only at startup.",
+    ),
+    (
         "homes.NAME",
         "A home map gives each key one site where its rows are written. See [Home sites](reference/home-sites.md).",
     ),
