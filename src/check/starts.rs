@@ -55,11 +55,17 @@ pub(super) async fn look(
 ///
 /// # Errors
 /// A variable or password file of the instance is missing.
-pub async fn started_channels(instance: &Instance) -> Result<Option<BTreeSet<String>>, ConfigError> {
-    if instance.global.is_some() {
-        return Ok(Some(BTreeSet::new()));
+pub async fn started_channels(
+    deployment: &Deployment,
+    instance: &Instance,
+) -> Result<Option<BTreeSet<String>>, ConfigError> {
+    let mut started: Option<BTreeSet<String>> = None;
+    for database in deployment.databases_of(instance) {
+        if let Some(begun) = begun_at(&instance.name, &database.servers()?).await {
+            started.get_or_insert_default().extend(begun.into_keys());
+        }
     }
-    Ok(begun_at(&instance.name, &instance.servers()?).await.map(|begun| begun.into_keys().collect()))
+    Ok(started)
 }
 
 /// Refuses a channel that `new` adds to `running`, if a channel of that name has already started at one of
@@ -84,7 +90,7 @@ pub async fn refuse_ran_before(
         if added.is_empty() {
             continue;
         }
-        let begun = started_channels(instance).await?.unwrap_or_default();
+        let begun = started_channels(new, instance).await?.unwrap_or_default();
         if let Some(name) = added.into_iter().find(|name| begun.contains(*name)) {
             return Err(new.error(ConfigProblem::RanBefore { name: name.to_owned() }));
         }
@@ -110,8 +116,8 @@ pub async fn refuse_captured_start(
         let start =
             channel.start_at(&instance.name).filter(|start| instance.site == site && before != Some(start));
         let Some(start) = start else { continue };
-        let servers = instance.servers()?;
-        let is_new = begun_at(&instance.name, &servers).await.is_some_and(|begun| !begun.contains_key(name));
+        let servers = new.databases_of(instance)[0].servers()?;
+        let is_new = started_channels(new, instance).await?.is_some_and(|begun| !begun.contains(name));
         if is_new && (reads(&instance.name) || is_captured(&instance.name, &servers).await) {
             let what = format!("channels.{name}: {}", captured_beyond(&instance.name, start));
             return Err(new.error(ConfigProblem::transition(&what, COPY_INSTEAD)));

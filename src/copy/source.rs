@@ -123,13 +123,13 @@ impl SourceSession {
         }
     }
 
-    /// The session at the server, for what a global instance does not have: stored objects, triggers, and tables without
+    /// The session at the server, for what a global instance does not have: repairs, stored objects, and tables without
     /// a key.
     pub fn into_server(self) -> Result<TableSession, TargetError> {
         match self {
             SourceSession::Server(session) => Ok(*session),
             SourceSession::Global(..) => Err(TargetError::Unreachable(
-                "a global instance has no stored objects, and its tables need a primary key to be copied"
+                "a global instance supports neither repairs, stored objects, nor copies of tables without a primary key"
                     .to_owned(),
             )),
         }

@@ -10,10 +10,11 @@ use cluster_tests::shards::{
     ACCOUNTS_SQL, ACCOUNTS_TABLE, GLOBAL, GlobalReplica, REPLICA_PASSWORD, Shards, ShardsOptions, SumWatch,
     Transfers,
 };
+use futures::FutureExt;
 use mysql_async::prelude::Queryable;
 
 on_both_flavours! {
-    a_replica_that_is_loaded_under_load_as_the_guide_says_is_correct
+    slow_a_replica_that_is_loaded_under_load_as_the_guide_says_is_correct
     a_dump_fails_and_sets_no_position_while_shards_disagree_or_a_table_has_no_key
 }
 
@@ -85,14 +86,17 @@ async fn churn(shards: &Shards) {
     }
 }
 
-async fn a_replica_that_is_loaded_under_load_as_the_guide_says_is_correct(flavour: Flavour) {
+async fn slow_a_replica_that_is_loaded_under_load_as_the_guide_says_is_correct(flavour: Flavour) {
     let (shards, replica) = tokio::join!(shards_with_orders(flavour), GlobalReplica::start(flavour, 90));
     type_block(&shards, &replica, "weft check", 0).await;
     let homes = shards.open_accounts().await;
     let (total, transfers) = (homes.total(), Transfers::start(homes, 5));
     transfers.wait_for(20).await;
     let other = (shards.merging_node().await + 1) % 3;
-    tokio::join!(churn(&shards), type_block(&shards, &replica, "weft instance dump", other));
+    tokio::select! {
+        () = churn(&shards).then(|()| std::future::pending()) => {}
+        _ = type_block(&shards, &replica, "weft instance dump", other) => {}
+    }
     let dump =
         std::fs::read_to_string(shards.nodes.directory.path().join("all.sql")).expect("it was written");
     assert!(dump.contains("DELETE FROM `shop`.`orders`"), "no change fell into the dump");

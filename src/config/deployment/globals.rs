@@ -26,6 +26,14 @@ impl Deployment {
         self.globals().filter(move |(_, global)| global.has_member(member)).map(|(instance, _)| instance)
     }
 
+    /// The members of a global instance, or else the instance itself. Their servers store Weft's state of the instance.
+    pub fn databases_of<'a>(&'a self, instance: &'a Instance) -> Vec<&'a Instance> {
+        match &instance.global {
+            Some(global) => global.members.iter().map(|member| &self.instances[member]).collect(),
+            None => vec![instance],
+        }
+    }
+
     pub(super) fn check_globals(&self) -> Result<(), ConfigProblem> {
         for (instance, global) in self.globals() {
             let key = format!("{}.global.members", instance.key());

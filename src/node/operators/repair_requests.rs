@@ -80,6 +80,12 @@ async fn carry_out(
         RepairRequest::Successors(table) => {
             RepairReply::Tables(successors::of(&source()?.buffer.catalog(), &table))
         }
+        // A global instance stores no findings.
+        RepairRequest::Found { .. } | RepairRequest::Dismiss { .. }
+            if !runtime.marks.contains_key(&worker.instance) =>
+        {
+            RepairReply::Handled(0)
+        }
         RepairRequest::Found { channel, table, finding } => {
             runtime.marks[&worker.instance].take(&channel, table, finding).await.map_err(not_stored)?;
             RepairReply::Handled(1)
@@ -140,8 +146,8 @@ fn watermark(
     Err(TargetError::Unreachable(format!("channel {channel} from {from} to {} {state}", worker.instance)))
 }
 
-pub(super) async fn open(runtime: &Runtime, worker: &InstanceWorker) -> Result<TableSession, TargetError> {
-    TableSession::open(runtime.servers[&worker.instance].primary().endpoint, &worker.instance).await
+async fn open(runtime: &Runtime, worker: &InstanceWorker) -> Result<TableSession, TargetError> {
+    runtime.table_origin(&worker.instance).open(&worker.instance).await?.into_server()
 }
 
 /// A session for one table. The channel and the operator's name are only used in the conflict log.

@@ -84,10 +84,7 @@ pub fn listener(
 }
 
 fn endpoints(deployment: &Deployment, instance: &Instance) -> Result<Vec<Endpoint>, ConfigError> {
-    let databases = match &instance.global {
-        Some(global) => global.members.iter().map(|member| &deployment.instances[member]).collect(),
-        None => vec![instance],
-    };
+    let databases = deployment.databases_of(instance);
     let servers = databases.into_iter().map(Instance::servers).collect::<Result<Vec<_>, _>>()?;
     Ok(servers.iter().flatten().map(ServerAccess::endpoint).collect())
 }

@@ -177,8 +177,9 @@ impl ClusterSettings {
         };
         match request {
             RemovedChannelRequest::Started(_) => {
-                let started =
-                    check::started_channels(instance).await.map_err(|error| error.problem.to_string())?;
+                let started = check::started_channels(&running, instance)
+                    .await
+                    .map_err(|error| error.problem.to_string())?;
                 return started.ok_or_else(|| format!("node {node} cannot read weft.start at {name}"));
             }
             RemovedChannelRequest::ClearTarget(direction) | RemovedChannelRequest::ClearSource(direction)
@@ -196,8 +197,10 @@ impl ClusterSettings {
                 clear_target(&mut conn, direction).await.map_err(|error| cause(&error))?;
             }
             RemovedChannelRequest::ClearSource(direction) => {
-                let mut conn = connect_primary(instance).await?;
-                clear_source(&mut conn, direction).await.map_err(|error| cause(&error))?;
+                for database in running.databases_of(instance) {
+                    let mut conn = connect_primary(database).await?;
+                    clear_source(&mut conn, direction).await.map_err(|error| cause(&error))?;
+                }
                 tracing::info!(%direction, "deleted the positions of a removed channel, because its name is used again");
             }
         }
