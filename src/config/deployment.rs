@@ -172,11 +172,14 @@ impl Deployment {
     /// member of a global instance.
     pub fn is_source(&self, instance: &str) -> bool {
         let is_archived = self.instances.get(instance).is_some_and(|instance| instance.binlog.is_some());
-        is_archived
-            || self.is_read_by_channel(instance)
+        is_archived || self.has_readers(instance) || self.globals_of(instance).next().is_some()
+    }
+
+    /// Whether a channel, feed or application reads from the instance (full name).
+    pub fn has_readers(&self, instance: &str) -> bool {
+        self.is_read_by_channel(instance)
             || self.feeds_from(instance).next().is_some()
             || self.apps_of(instance).next().is_some()
-            || self.globals_of(instance).next().is_some()
     }
 
     pub fn is_read_by_channel(&self, instance: &str) -> bool {

@@ -1,6 +1,7 @@
 //! Tests unmodified clients of the binlog server of a global instance: SQL clients, `mysqlbinlog` and Debezium.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use cluster_tests::nodes::PATIENCE;
 use cluster_tests::servers::{Flavour, has_mysql, row_text};
@@ -151,13 +152,14 @@ async fn slow_debezium_takes_its_snapshot_under_load_and_streams_to_equal_conten
         return;
     }
     let shards = Shards::start(with_orders(Flavour::MySql)).await;
-    let transfers = Transfers::start(shards.open_accounts().await, 9);
+    let transfers = Transfers::start_with(shards.open_accounts().await, 9, 2, Duration::from_millis(60));
     transfers.wait_for(50).await;
     let port = shards.binlog_port(0);
     let account = [format!("database.user={REPLICA_USER}"), format!("database.password={REPLICA_PASSWORD}")];
     let reading =
         tokio::task::spawn_blocking(move || debezium::snapshot(port, "shop", "the last order", &account));
-    wait_until(PATIENCE, "Debezium streams", async || {
+    // Java compiles the program first.
+    wait_until(3 * PATIENCE, "Debezium streams", async || {
         let attached = shards.nodes.status(0).await?.archives.iter().any(|archive| archive.attached > 0);
         (attached || reading.is_finished()).then_some(()).ok_or_else(String::new)
     })

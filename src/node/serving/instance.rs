@@ -55,7 +55,9 @@ pub fn open_all(
     let deployment = &neighbours.deployment;
     let site = &context.node.site;
     let here = deployment.instances.values().filter(|instance| instance.site == *site);
+    // Replicas get a global binlog from its files, so it is captured only for other readers.
     here.filter(|instance| deployment.is_source(&instance.name))
+        .filter(|instance| instance.global.is_none() || deployment.has_readers(&instance.name))
         .map(|instance| LocalInstance::open(context, neighbours, instance, traces))
         .collect()
 }
