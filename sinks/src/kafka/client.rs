@@ -304,6 +304,8 @@ impl ClientContext for Listener {
             Some(Code::AllBrokersDown) => reports.all_brokers_down = true,
             Some(Code::Authentication) => reports.login_refused = Some(reason.to_owned()),
             Some(Code::SSL) => reports.tls_failed = Some(reason.to_owned()),
+            // In TLS 1.3, a rejected client certificate is reported as a broken connection.
+            _ if reason.contains("SSL alert") => reports.tls_failed = Some(reason.to_owned()),
             _ => reports.trouble = Some(reason.to_owned()),
         }
     }

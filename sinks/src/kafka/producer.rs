@@ -87,13 +87,17 @@ impl FeedProducer {
     pub fn check_access(&self, topics: &[Arc<str>]) -> Result<(), SinkError> {
         let settings = &self.settings;
         let positions = settings.exactly_once.then_some(settings.positions_topic.as_str());
+        let mut tells_permissions = true;
+        let mut is_denied = |topic: &str| {
+            // A broker that does not tell them may not reply at all, so it is asked only once.
+            let may_write =
+                tells_permissions.then(|| admin::may_write(self.producer.client(), topic, settings.timeout));
+            tells_permissions = may_write.flatten().is_some();
+            may_write == Some(Some(false))
+        };
         for topic in topics.iter().map(|topic| &**topic).chain(positions) {
             let code = match (self.look_up(topic)?, settings.create_topics) {
-                (Ok(_), _)
-                    if admin::may_write(self.producer.client(), topic, settings.timeout) == Some(false) =>
-                {
-                    Code::TopicAuthorizationFailed
-                }
+                (Ok(_), _) if is_denied(topic) => Code::TopicAuthorizationFailed,
                 (Ok(_), _) => continue,
                 (Err(code), Some(layout)) if is_missing(code) => {
                     admin::create_topic(settings, topic, layout, admin::Creation::OnlyValidate)?;

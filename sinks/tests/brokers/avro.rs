@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use weft_core::outputs::feed::outbox::{AvroSchemas, SubjectSchema};
-use weft_sinks::testing::{FreePort, MockKafka, MockRegistry};
+use weft_sinks::testing::{FreePort, GateOptions, KafkaGate, MockKafka, MockRegistry};
 use weft_sinks::{Message, RegistryOptions, SinkOptions};
 
 use crate::{PASSWORD, assert_fails, check, options, publish, rows};
@@ -24,7 +24,8 @@ fn cluster(registry: &str, password: Option<&str>) -> (MockKafka, SinkOptions) {
     let kafka = MockKafka::start();
     kafka.create_topic("t", 1);
     let registry = Some(RegistryOptions { url: registry.to_owned(), password: password.map(str::to_owned) });
-    let options = SinkOptions { registry, ..options(&kafka.url()) };
+    let options =
+        SinkOptions { registry, ..options(&KafkaGate::start(&kafka, GateOptions::default()).url()) };
     (kafka, options)
 }
 

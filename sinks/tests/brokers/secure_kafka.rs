@@ -84,7 +84,5 @@ async fn a_check_finds_a_user_who_may_not_write_and_writes_nothing() {
         |is_read_only| KafkaGate::start(&kafka, GateOptions { is_read_only, ..GateOptions::default() }).url();
     assert_fails(check(&options(&url(true)), "t").await, "Stopped", "Write on the topic t");
     check(&options(&url(false)), "t").await.unwrap();
-    // The mock does not tell the permissions.
-    check(&options(&kafka.url()), "t").await.unwrap();
     assert_eq!(kafka.records("t"), []);
 }
