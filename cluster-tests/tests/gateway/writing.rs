@@ -5,6 +5,7 @@ use std::path::Path;
 use cluster_tests::browser::chromium_or_skip;
 use cluster_tests::gateway::{GatewayPlan, GatewayWorld, RoundRobin};
 use cluster_tests::nodes::program;
+use cluster_tests::ports::Port;
 use cluster_tests::servers::{Flavour, has_mysql};
 use serde_json::{Value, json};
 use tokio::process::Command;
@@ -90,4 +91,25 @@ async fn the_pages_of_the_web_demo_agree_after_the_link_was_cut() {
         script.status().await.expect("Node.js is installed").success(),
         "the script's messages are above"
     );
+}
+
+#[tokio::test]
+async fn the_guide_leads_from_a_table_to_a_live_page() {
+    if chromium_or_skip().is_none() {
+        return;
+    }
+    // Only the server is used. The guide creates its own account and configuration.
+    let mut world = GatewayPlan::new("CREATE DATABASE shop", "").prepare().await;
+    world.servers[0].execute("DROP USER shop_app@'%'").await;
+    let (directory, [peer, admin, gateway, page]) =
+        (tempfile::tempdir().expect("a directory"), [(); 4].map(|()| Port::take()));
+    let ports = json!({
+        "3306": world.servers[0].port(), "7400": peer.number(), "7480": admin.number(), "7490": gateway.number(), "8000": page.number(),
+    });
+    world
+        .script(
+            "guide-page.js",
+            json!({ "program": program(), "directory": directory.path(), "ports": ports }),
+        )
+        .await;
 }
