@@ -34,6 +34,9 @@ const ASK_AFTER: Duration = Duration::from_millis(300);
 /// keeps a new session waiting.
 const DOWN_AFTER: Duration = Duration::from_secs(3);
 
+/// How long a change in the reachability of its members must last before it can move a global instance.
+const MEMBERS_SETTLE: Duration = Duration::from_secs(5);
+
 /// The handle of the background tasks of one configuration.
 pub struct BackgroundTasks(JoinHandle<()>);
 
@@ -92,9 +95,17 @@ async fn keep_judging_global(runtime: &Runtime, worker: &InstanceWorker) {
         global.is_some_and(|global| global.has_member(&other.instance))
     };
     let members: Vec<&Arc<InstanceWorker>> = runtime.workers.iter().filter(is_member).collect();
+    let (mut reaches_all, mut since) = (true, Instant::now());
     loop {
         let role = worker.role.borrow().clone();
         let serves = matches!(role, Role::Serve { .. });
+        let now = members.iter().all(|member| member.reach() != Some(Reach::NOTHING));
+        if std::mem::replace(&mut reaches_all, now) != now {
+            since = Instant::now();
+        }
+        // Nodes notice a change at different times, so the serving node gets the benefit of the doubt. The log then
+        // stays where it is when a member joins, or fails or returns for all nodes.
+        let is_fit = if since.elapsed() < MEMBERS_SETTLE { serves } else { reaches_all };
         let sight = ReachObservation {
             serves,
             fails_here: runtime
@@ -103,8 +114,7 @@ async fn keep_judging_global(runtime: &Runtime, worker: &InstanceWorker) {
                 .is_some_and(|plan| plan.archive.0.is_failing()),
             lacks_history: false,
             database: true,
-            // A member that no node reaches lowers all scores alike, so the instance stays where it is.
-            heard: members.iter().filter(|member| member.reach() != Some(Reach::NOTHING)).count(),
+            heard: is_fit.into(),
             served_with: runtime.neighbours.served_with(&worker.instance),
         };
         let reach = sight.judge().filter(|_| !matches!(role, Role::Rest | Role::Leave));

@@ -84,11 +84,12 @@ impl InstanceRequest for GlobalRequest {
 }
 
 async fn sync_here(log: &GlobalLog, instance: &str, members: &[String]) -> Result<SyncedLog, CommandError> {
-    let have_joined = || {
-        let known = log.status().map(|status| status.members).unwrap_or_default();
-        members.iter().all(|name| known.iter().any(|member| member.name == *name && member.is_joined))
-    };
-    while !have_joined() {
+    loop {
+        // If this node does not merge, the request is repeated, and goes to the node that does.
+        let known = log.status().ok_or_else(|| refused(unserved(instance)))?.members;
+        if members.iter().all(|name| known.iter().any(|member| member.name == *name && member.is_joined)) {
+            break;
+        }
         sleep(AGAIN_AFTER).await;
     }
     let mark = log.sync().await.map_err(|reason| refused(reason.to_string()))?;

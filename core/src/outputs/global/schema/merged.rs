@@ -225,8 +225,9 @@ impl MergedTable {
         } else {
             return None;
         };
-        let mut waits_for: Vec<String> =
-            waiting.iter().take(NAMED_MAX).map(|shard| shard.name.to_string()).collect();
+        let mut waits_for: Vec<String> = waiting.iter().map(|shard| shard.name.to_string()).collect();
+        waits_for.sort_unstable();
+        waits_for.truncate(NAMED_MAX);
         waits_for.extend((waiting.len() > NAMED_MAX).then(|| format!("{} more", waiting.len() - NAMED_MAX)));
         Some(UnfinishedChange { table: self.name.to_string(), what, waits_for, is_omitted: self.is_omitted })
     }
