@@ -79,6 +79,7 @@ impl CaptureDriver {
             fed: args.feeds.tables(),
             merges: args.merges.clone(),
             is_member: args.feeds.has_global(),
+            is_global: args.source.reader.is_global(),
             names: name_case(&args).await?,
             spill_bytes: args.spill_bytes,
             reading,

@@ -15,6 +15,7 @@ use serde_json::Value;
 use weft_sinks::testing::MockKafka;
 
 on_both_flavours! {
+    all_nodes_serve_a_feed_of_idle_shards_and_its_position_advances
     slow_a_feed_a_sink_and_a_warehouse_copy_under_load_and_end_equal_although_the_merger_is_killed
     a_channel_starts_at_the_position_of_a_dump_and_refuses_to_copy_over_rows
 }
@@ -130,6 +131,22 @@ async fn slow_a_feed_a_sink_and_a_warehouse_copy_under_load_and_end_equal_althou
         same(&accounts(&lines), &expected)
     })
     .await;
+}
+
+async fn all_nodes_serve_a_feed_of_idle_shards_and_its_position_advances(flavour: Flavour) {
+    let feed = format!("[feeds.orders]\nfrom = '{GLOBAL}'\ntables = ['shop.*']");
+    let shards = Shards::start(ShardsOptions::of(flavour).nodes(3).more(&feed)).await;
+    let (mut position, mut lines) = ("now".to_owned(), Vec::new());
+    wait_until(PATIENCE, "the feed starts", async || poll(&shards, &mut position, &mut lines).await).await;
+    let first = position.clone();
+    wait_until(PATIENCE, "a heartbeat moves the position", async || {
+        poll(&shards, &mut position, &mut lines).await?;
+        (position != first).then_some(()).ok_or_else(String::new)
+    })
+    .await;
+    for node in 0..3 {
+        shards.nodes.wait_ready(node).await;
+    }
 }
 
 async fn a_channel_starts_at_the_position_of_a_dump_and_refuses_to_copy_over_rows(flavour: Flavour) {

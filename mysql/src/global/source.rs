@@ -189,6 +189,10 @@ impl SourceReader for GlobalSource {
         async move { history::follow(&self.archive, &from, ARCHIVE_WITHIN).await }.boxed()
     }
 
+    fn is_global(&self) -> bool {
+        true
+    }
+
     fn files(&self) -> BoxFuture<'_, Result<ServerFiles, SourceError>> {
         let listing = self.archive.listing();
         let mut ends: Vec<LogPosition> = listing
@@ -255,7 +259,7 @@ impl SourceWriter for GlobalSource {
             .boxed()
     }
 
-    /// Only the merger writes to a global binlog.
+    /// Only the merger writes to a global binlog. Its checkpoints are the heartbeats.
     fn heartbeat(&self, _: Micros) -> BoxFuture<'_, Result<u32, SourceError>> {
         std::future::ready(Ok(self.server_id)).boxed()
     }

@@ -117,7 +117,14 @@ impl Instances for InstanceQueries {
 
     fn skip(&self, instance: String) -> BoxFuture<'_, Result<Option<String>, CommandError>> {
         if self.0.current.get().neighbours.deployment.global(&instance).is_some() {
-            return global::skip(&self.0, instance).map(|answer| answer.map(Some)).boxed();
+            // Its own capture stops at a gap if the log was purged while no feed read it.
+            return async move {
+                match self.0.ask(instance.clone(), InstanceQuery::Skip).await {
+                    Ok(_) => Ok(None),
+                    Err(_) => global::skip(&self.0, instance).await.map(Some),
+                }
+            }
+            .boxed();
         }
         self.0.ask(instance, InstanceQuery::Skip).map(|answer| answer.map(|_| None)).boxed()
     }

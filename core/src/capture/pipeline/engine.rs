@@ -47,6 +47,8 @@ pub struct CaptureConfig {
     pub merges: Vec<TableFilter>,
     /// The instance is a member of a global binlog, so its frames get [notes](super::member).
     pub is_member: bool,
+    /// The binlog is a global one. Its empty transactions, which the merger writes every second, are its heartbeats.
+    pub is_global: bool,
     pub names: NameCase,
     /// An open transaction that is larger than this is spilled. The same limit applies to all prepared
     /// transactions together.
@@ -77,6 +79,7 @@ pub struct CaptureEngine {
     search: Option<Box<XaSearch>>,
     committing: Option<Committing>,
     is_member: bool,
+    is_global: bool,
     /// The prepared transaction that the next commit belongs to.
     committed_xid: Option<Xid>,
     schema: StreamSchema,
@@ -95,8 +98,18 @@ pub struct CaptureEngine {
 
 impl CaptureEngine {
     pub fn new(config: CaptureConfig, start: DumpStart) -> CaptureEngine {
-        let CaptureConfig { instance, origin, wanted, fed, merges, is_member, names, spill_bytes, reading } =
-            config;
+        let CaptureConfig {
+            instance,
+            origin,
+            wanted,
+            fed,
+            merges,
+            is_member,
+            is_global,
+            names,
+            spill_bytes,
+            reading,
+        } = config;
         let DumpStart { epoch, file, position, gtids, listed, files } = start;
         let mut assembler = Assembler::new(AssemblerConfig { spill_bytes });
         assembler.place(position.log_index, position.log_pos);
@@ -108,6 +121,7 @@ impl CaptureEngine {
             search: None,
             committing: None,
             is_member,
+            is_global,
             committed_xid: None,
             schema: StreamSchema::new(&instance, [wanted, fed, merges], names),
             dump_format: None,
@@ -290,6 +304,14 @@ impl CaptureEngine {
         let mut head = self.head(&mut raw);
         if let (Some(note), Some(xid)) = (&mut head.member, self.committed_xid.take()) {
             note.event = MemberEvent::Commit(XaBranch::of(&xid));
+        }
+        if self.is_global && raw.events.is_empty() && self.spilled.is_none() {
+            memory.ledger_mut().note_heartbeat(head.commit_time);
+            self.effects.push(CaptureEffect::Frame(
+                head.frame(Body::Heartbeat { written: head.commit_time }, raw.events),
+            ));
+            self.committing = Some(Committing::done(head));
+            return Ok(());
         }
         self.stamper.prepare(&head, memory, &mut self.effects);
         let mut made = None;

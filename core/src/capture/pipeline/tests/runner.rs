@@ -155,6 +155,7 @@ impl Runner {
             merges: Vec::new(),
             fed: Vec::new(),
             is_member: false,
+            is_global: false,
             instance: "sh.main".into(),
             origin: InstanceId(1),
             wanted: vec![TableFilter::new(["d.*"])],
