@@ -1,5 +1,6 @@
 //! Starts and stops the HTTP server at the node's gateway address, and serves the routes that need no application.
 
+use std::any::Any;
 use std::io;
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, LazyLock};
@@ -74,7 +75,10 @@ impl GatewayServer {
         .tcp_nodelay(true)
         .disable_signals()
         .shutdown_timeout(SHUTDOWN_TIMEOUT_S)
-        .on_connect(move |_, data| _ = data.insert(OpenConnection::count(&open, limit)));
+        .on_connect(move |connection, data| {
+            limit_stalls(connection);
+            data.insert(OpenConnection::count(&open, limit));
+        });
         let address = (listener.address.host.as_str(), listener.address.port);
         let bound = match tls {
             Some(tls) => server.bind_rustls_0_23(address, tls.server()),
@@ -93,6 +97,22 @@ impl GatewayServer {
         }
     }
 }
+
+/// Makes the kernel drop a connection whose client accepts no data for two minutes. The HTTP server has no such timeout.
+#[cfg(target_os = "linux")]
+fn limit_stalls(connection: &dyn Any) {
+    use actix_tls::accept::rustls_0_23::TlsStream;
+    use tokio::net::TcpStream;
+
+    let secured = || connection.downcast_ref::<TlsStream<TcpStream>>().map(|stream| stream.get_ref().0);
+    if let Some(stream) = connection.downcast_ref::<TcpStream>().or_else(secured) {
+        // This fails only if the connection has ended already.
+        let _ = socket2::SockRef::from(stream).set_tcp_user_timeout(Some(Duration::from_secs(120)));
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+fn limit_stalls(_: &dyn Any) {}
 
 /// The response names no application, because anybody may ask. `weft status` has the details.
 async fn readiness(state: web::Data<GatewayState>) -> Result<&'static str, GatewayProblem> {
