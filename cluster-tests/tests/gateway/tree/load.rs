@@ -3,7 +3,9 @@
 use std::time::{Duration, Instant};
 
 use cluster_tests::gateway::{Audience, GatewayWorld, ITEM_RULES, ITEM_TABLE, TreeSocket};
+use cluster_tests::nodes::PATIENCE;
 use cluster_tests::servers::Flavour;
+use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use serde_json::{Map, Value, json};
 
@@ -56,6 +58,44 @@ async fn slow_a_client_that_stalls_under_load_costs_little_memory_and_then_conve
         pushes += 1;
     }
     assert!(pushes < last - versions_before, "the changes that the client missed are merged");
+}
+
+/// Each client asks for 15 MB and reads none of it, so four of them fit into the application's 64 MiB.
+#[tokio::test]
+async fn slow_clients_beyond_the_budget_are_dropped_and_then_their_connections_end() {
+    let world = GatewayWorld::start(Flavour::MariaDb, TABLES, RULES).await;
+    let fill = "SET sql_log_bin = 0; INSERT INTO shop.message SELECT seq, 7, REPEAT('x', 100000), 0 FROM shop.seq_1_to_150";
+    world.servers[0].execute(fill).await;
+    let mut stalled = Vec::new();
+    for _ in 0..6 {
+        let mut socket = TreeSocket::connect(world.port(0), Some(&ann())).await;
+        socket.send(r#"{"t":"d","d":{"r":9,"a":"q","b":{"p":"/message"}}}"#).await;
+        stalled.push(socket);
+    }
+    let has_dropped_two = async || {
+        let metrics = world.deployment.metrics(0).await?;
+        let count = metrics
+            .lines()
+            .find_map(|line| line.strip_prefix("weft_gateway_slow_clients_closed_total{app=\"shop\"} "));
+        if count.and_then(|count| count.parse::<u32>().ok()) >= Some(2) {
+            Ok(())
+        } else {
+            Err(format!("{count:?}"))
+        }
+    };
+    wait_until(PATIENCE, "two clients are dropped", has_dropped_two).await;
+    let mut reader = TreeSocket::connect(world.port(0), Some(&ann())).await;
+    assert_eq!(reader.request("g", json!({ "p": "/message/1/sent" })).await.1["d"], 0);
+    drop(reader);
+
+    // The state 01 is "established".
+    let own = format!("0100007F:{:04X}", world.port(0));
+    let has_none = async || {
+        let table = std::fs::read_to_string("/proc/net/tcp").map_err(|error| error.to_string())?;
+        let is_open = |line: &&str| matches!(Vec::from_iter(line.split_whitespace())[..], [_, local, _, "01", ..] if local == own);
+        table.lines().find(is_open).map_or(Ok(()), |line| Err(line.to_owned()))
+    };
+    wait_until(Duration::from_secs(200), "the gateway has closed all stalled connections", has_none).await;
 }
 
 #[tokio::test]
