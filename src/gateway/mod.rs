@@ -9,12 +9,14 @@
 //! | [`state`] | The applications that are running. |
 //! | [`access`] | The limit on connections, origins and CORS. |
 //! | `write` | Weft's own route for writes. |
+//! | `outlet` | Sends response bodies, and limits the memory that slow clients hold. |
 //! | `shape` | Electric's protocol. |
 //! | `tree` | Firebase's protocols. |
 //! | [`server`] | The listener, `/readyz` and `/weft.js`. |
 
 pub mod access;
 mod keys;
+mod outlet;
 pub mod problem;
 pub mod server;
 mod shape;

@@ -10,6 +10,7 @@ use weft_core::outputs::gateway::electric::{MUST_REFETCH, ShapeQuery};
 use weft_core::outputs::gateway::error::GatewayError;
 
 use super::access::bearer;
+use super::outlet::Outlet;
 use super::problem::{GatewayProblem, ProblemCode};
 use super::state::GatewayState;
 
@@ -47,7 +48,7 @@ async fn shape(
             if is_up_to_date {
                 response.insert_header(("electric-up-to-date", "true"));
             }
-            Ok(response.body(body))
+            Ok(response.body(Outlet::whole_body(&app.tree, body)))
         }
         Err(GatewayError::Reset(reason)) => Ok(HttpResponse::Conflict()
             .insert_header(ContentType::json())

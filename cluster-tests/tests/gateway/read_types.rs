@@ -4,11 +4,15 @@
 use std::collections::BTreeMap;
 
 use cluster_tests::gateway::{GatewayPlan, GatewayWorld};
+use cluster_tests::nodes::PATIENCE;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use cluster_tests::types::{TypeColumn, columns, unknown_types};
+use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use serde_json::{Value, json};
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
 
 on_both_flavours! {
     every_type_has_the_same_text_in_snapshots_changes_and_conditions
@@ -35,8 +39,7 @@ async fn read(world: &GatewayWorld, shape: &[(&str, &str)], offset: &str) -> Res
     loop {
         let request = world.deployment.client.get(format!("{}/shape", world.app_url(0))).query(shape);
         let request = request.query(&[("offset", received.offset.as_str()), ("fresh", "true")]);
-        let response =
-            request.timeout(cluster_tests::nodes::PATIENCE).send().await.expect("the gateway responds");
+        let response = request.timeout(PATIENCE).send().await.expect("the gateway responds");
         let (status, headers) = (response.status().as_u16(), response.headers().clone());
         let body = response.text().await.expect("the body arrives");
         if status != 200 {
@@ -193,4 +196,35 @@ async fn snapshots_continue_after_composite_keys_and_large_rows(flavour: Flavour
         let received = read(&world, &[("table", table)], "-1").await.expect("the table is public");
         assert_eq!((received.rows.len(), received.pages), (rows, 3), "{table}");
     }
+}
+
+#[tokio::test]
+async fn clients_that_do_not_read_their_large_pages_lose_them() {
+    let tables = "CREATE DATABASE shop; CREATE TABLE shop.large (id INT PRIMARY KEY, body LONGTEXT); \
+                  INSERT INTO shop.large VALUES (1, REPEAT('x', 15000000))";
+    let world = GatewayWorld::start(Flavour::MariaDb, tables, &public("large", &["id", "body"], &[])).await;
+    let mut stalled = Vec::new();
+    for _ in 0..6 {
+        let mut socket = TcpStream::connect(("127.0.0.1", world.port(0))).await.expect("the gateway listens");
+        let request = b"GET /v1/apps/shop/shape?table=large&offset=-1 HTTP/1.1\r\nhost: localhost\r\n\r\n";
+        socket.write_all(request).await.expect("the request is small");
+        stalled.push(socket);
+    }
+    let look = async || {
+        let metrics = world.deployment.metrics(0).await?;
+        let closed = metrics
+            .lines()
+            .find_map(|line| line.strip_prefix("weft_gateway_slow_clients_closed_total{app=\"shop\"} "));
+        closed
+            .and_then(|count| count.parse::<u32>().ok())
+            .filter(|count| *count >= 2)
+            .ok_or(format!("{closed:?}"))
+    };
+    wait_until(PATIENCE, "the pages beyond 64 MiB are dropped", look).await;
+    drop(stalled);
+    let received = read(&world, &[("table", "large")], "-1").await.expect("a client that reads is served");
+    assert_eq!(
+        received.rows.values().map(|(row, _)| row["body"].as_str().map(str::len)).collect::<Vec<_>>(),
+        [Some(15_000_000)]
+    );
 }

@@ -11,8 +11,8 @@ use weft_core::outputs::gateway::tree::rest::{
 use weft_core::outputs::gateway::tree::view::{TreeSelection, ViewUpdate};
 
 use super::listeners::ListenerSet;
-use super::outlet::{Disconnect, Outlet};
 use super::{expiry, has_expired};
+use crate::gateway::outlet::{Disconnect, Outlet};
 use crate::gateway::problem::{GatewayProblem, ProblemCode};
 use crate::gateway::state::GatewayApp;
 use crate::gateway::tokens::AppCaller;

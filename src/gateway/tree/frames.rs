@@ -12,7 +12,7 @@ use actix_ws::{AggregatedMessage, AggregatedMessageStream, CloseCode, CloseReaso
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 
-use super::outlet::{Disconnect, Outlet};
+use crate::gateway::outlet::{Disconnect, Outlet};
 use crate::gateway::tree_usage::{ByteShare, TreeUsage};
 
 /// Firebase's SDK sends at most 16,384 UTF-16 code units in a frame, which are at most 48 KiB.

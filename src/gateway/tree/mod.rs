@@ -7,7 +7,6 @@
 mod events;
 mod frames;
 mod listeners;
-mod outlet;
 mod rest;
 mod socket;
 mod source;

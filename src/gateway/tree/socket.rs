@@ -19,10 +19,10 @@ use weft_core::outputs::gateway::tree::view::{TreeSelection, ViewUpdate};
 
 use super::frames::{self, FrameReader, FrameWriter};
 use super::listeners::{ListenerNews, ListenerSet};
-use super::outlet::Disconnect;
 use super::rest::{app_of, error_response};
 use super::writes::TreeWrite;
 use super::{expiry, has_expired, now_ms};
+use crate::gateway::outlet::Disconnect;
 use crate::gateway::problem::{GatewayProblem, ProblemCode};
 use crate::gateway::state::{GatewayApp, GatewayState};
 use crate::gateway::tokens::AppCaller;
@@ -167,12 +167,10 @@ impl TreeConnection {
         match joined {
             Ok(None) => Ok(()),
             Ok(Some(SocketMessage::Ping)) => self.writer.push(message::PONG.to_vec()).await,
-            Ok(Some(SocketMessage::Request { number, request: Ok(request) })) => {
-                self.serve(number, request).await
-            }
-            Ok(Some(SocketMessage::Request { number, request: Err(error) })) => {
-                self.refuse(number, &error.into()).await
-            }
+            Ok(Some(SocketMessage::Request { number, request })) => match *request {
+                Ok(request) => self.serve(number, request).await,
+                Err(error) => self.refuse(number, &error.into()).await,
+            },
             Err(error) => self.close(CloseCode::Protocol, error.to_string()).await,
         }
     }
