@@ -136,6 +136,14 @@ impl<'a> CheckedGlobal<'a> {
                 refuse("global-replica", what, &format!("at {name}, run; {}", own.leave_replication()));
             }
         }
+        if !member.is_on("explicit_defaults_for_timestamp") {
+            let what = format!(
+                "the member {name} has explicit_defaults_for_timestamp = OFF, so a TIMESTAMP column that is added \
+                 without a default gets other values there than at the log's readers"
+            );
+            let fix = "turn the variable on, or always declare the nullability and the default of TIMESTAMP columns";
+            findings.push(Finding::warning("global-timestamp", self.name, what, fix));
+        }
         findings
     }
 

@@ -24,6 +24,7 @@ fn what_accepts_more_rows_is_logged_at_the_first_shard() {
             "ADD COLUMN c VARCHAR(3) COMMENT 'a, b', ALGORITHM = COPY",
             "ADD COLUMN c varchar(3) NULL COMMENT 'a, b'",
         ),
+        ("ADD c INT PARTITION BY KEY (id)", "ADD COLUMN c int NULL"),
         ("MODIFY v BIGINT", "MODIFY COLUMN v bigint NULL"),
         ("MODIFY s TEXT", "MODIFY COLUMN s text NULL"),
         ("ADD INDEX (s(4), v DESC)", "ADD KEY s (s(4), v DESC)"),

@@ -146,6 +146,8 @@ impl DeclaredColumn {
                 }
             }
             "COLLATE" | "CHARSET" | "SET" | "COLUMN_FORMAT" | "STORAGE" => drop(words.take(1)),
+            // The partitioning of an `ALTER TABLE` follows its last clause without a comma.
+            "PARTITION" => drop(words.take(usize::MAX)),
             "FIRST" => self.place = Some(ColumnPlace::First),
             "AFTER" => self.place = words.name().map(|name| ColumnPlace::After(name.to_owned())),
             _ => {}
