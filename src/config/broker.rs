@@ -8,9 +8,11 @@ use weft_sinks::ClientIdentity;
 use weft_sinks::brokers::{AwsCredentials, AwsKeys, BrokerKind, BrokerOptions};
 
 use super::error::{ConfigProblem, known};
+use super::feed::malformed;
 use super::raw::RawDeployment;
 use super::raw::broker::RawBroker;
 use super::security::{SecurityFile, path_template, resolve};
+use super::sink::read_pem;
 use super::template::{Secret, Template, process_environment, read_secret};
 use super::units::{Span, within};
 
@@ -165,14 +167,7 @@ impl SiteBroker {
     pub fn options(&self, file: &Path) -> Result<BrokerOptions, ConfigProblem> {
         let url = self.url.reveal().resolve(&process_environment)?;
         let kind = self.kind(&url)?;
-        let read = |path: &Template| -> Result<Vec<u8>, ConfigProblem> {
-            let SecurityFile { key, path } = resolve(path, file)?;
-            std::fs::read(&path).map_err(|error| ConfigProblem::FileUnreadable {
-                key,
-                path,
-                cause: error.to_string(),
-            })
-        };
+        let read = |path: &Template| read_pem(path, file);
         let password = self.password_file.as_ref().map(|path| resolve(path, file)).transpose()?;
         let identity = match &self.identity {
             Some([cert, key]) => Some(ClientIdentity { cert: read(cert)?, key: read(key)? }),
@@ -216,8 +211,4 @@ impl SiteBroker {
             )),
         }
     }
-}
-
-fn malformed(key: String, cause: &str, allowed: &str) -> ConfigProblem {
-    ConfigProblem::Malformed { key, cause: cause.to_owned(), allowed: allowed.to_owned() }
 }

@@ -293,7 +293,7 @@ impl Sink {
 }
 
 /// Reads a file of certificates or a key, without a byte order mark.
-fn read_pem(path: &Template, file: &Path) -> Result<Vec<u8>, ConfigProblem> {
+pub(super) fn read_pem(path: &Template, file: &Path) -> Result<Vec<u8>, ConfigProblem> {
     let found = resolve(path, file)?;
     match std::fs::read(&found.path) {
         Ok(bytes) => Ok(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).to_vec()),
