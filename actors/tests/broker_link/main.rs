@@ -179,6 +179,26 @@ async fn replayed_messages_repeat_no_request_and_disturb_no_connection() {
     assert_eq!(b.requests().len(), 21);
 }
 
+/// The limit is 1,024 half-open connections.
+#[tokio::test(start_paused = true)]
+async fn a_flood_of_old_handshakes_locks_no_node_out() {
+    let earlier = MemoryBroker::new(1, BrokerFaults::default());
+    earlier.record();
+    for _ in 0..1_100 {
+        let caller = TestNode::start(&earlier, "a");
+        assert!(timeout(SECOND / 10, caller.link.open("b")).await.is_err());
+    }
+    let (broker, a, _b) = pair(1, BrokerFaults::delay(SECOND / 50));
+    a.ask(b"before").await.expect("a reply");
+    let handshakes = earlier.recorded();
+    assert!(handshakes.len() >= 1_100);
+    handshakes.into_iter().for_each(|(queue, message)| broker.inject(&queue, message));
+    sleep(SECOND).await;
+    a.ask(b"on the open connection").await.expect("a reply");
+    let took = TestNode::start(&broker, "c").ask(b"on a new connection").await.expect("a reply");
+    assert!(took < 5 * SECOND, "{took:?}");
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_restarted_node_resets_the_connections_of_its_previous_run() {
     let (broker, a, b) = pair(1, BrokerFaults::delay(SECOND / 50));

@@ -3,7 +3,7 @@
 use cluster_tests::brokers::{FaultySqs, section};
 use weft_actors::testing::broker::BrokerFaults;
 
-use crate::support::{BJ, BOTH_WAYS, BROKER_HOST, IsolatedHosts, NAMES, SH};
+use crate::support::{BJ, BOTH_WAYS, BROKER_HOST, IsolatedHosts, NAMES, PLAIN_TABLE, SH};
 
 #[tokio::test]
 async fn slow_copy_ddl_verify_repair_and_apply_succeed() {
@@ -54,4 +54,17 @@ async fn slow_copy_ddl_verify_repair_and_apply_succeed() {
     sites.edit_config(|text| text.replace("region =", "delay_max = \"9s\"\nregion ="));
     let (status, printed) = sites.try_weft(SH, "apply --config weft.toml").await;
     assert!(status != Some(0) && printed.contains("brokers"), "the section is read at startup: {printed}");
+}
+
+#[tokio::test]
+async fn a_wait_and_a_switchover_prove_that_changes_have_arrived() {
+    let Some(hosts) = IsolatedHosts::pair() else { return };
+    let sqs = FaultySqs::start(BROKER_HOST, BrokerFaults::STANDARD);
+    let sites = hosts.running(1, PLAIN_TABLE, &sqs.keys(), BOTH_WAYS).await;
+    for (id, command) in [(1, "wait"), (2, "switchover orders")] {
+        sites.servers[SH].execute(&format!("INSERT INTO shop.t VALUES ({id}, '')")).await;
+        sites.weft(SH, &format!("{command} --from sh.main --to bj.main --timeout 2m")).await;
+        assert_eq!(sites.servers[BJ].text("SELECT MAX(id) FROM shop.t").await, [id.to_string()], "{command}");
+    }
+    assert_eq!(sites.servers[SH].text("SELECT @@read_only").await, ["1"]);
 }

@@ -168,3 +168,20 @@ async fn a_recording_of_dead_nodes_does_not_make_them_look_alive() {
         assert_eq!(alive(&alone.members().borrow()), ["n2"]);
     }
 }
+
+/// n1 and n2 are behind a broker from each other, and n3 reaches both directly.
+#[tokio::test(start_paused = true)]
+async fn a_node_behind_a_broker_gets_no_gossip_although_a_third_site_names_it() {
+    let net = Net::new(1);
+    let behind =
+        |n: u16, site: &str| GossipConfig { brokered_sites: [site.to_owned()].into(), ..config(n, &[3]) };
+    let mut third = config(3, &[1, 2]);
+    third.place.site = "gz".to_owned();
+    let nodes = [behind(1, "bj"), behind(2, "sh"), third].map(|config| start(&net, config));
+    until_all_see(&nodes, &["n1", "n2", "n3"]).await;
+    net.record();
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    let sent = net.recorded();
+    assert!(!sent.is_empty() && sent.iter().all(|(from, to, _)| [*from, *to].contains(&at(3))));
+    assert_eq!(alive(&nodes[0].members().borrow()), ["n1", "n2", "n3"]);
+}
