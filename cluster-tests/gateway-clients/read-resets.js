@@ -7,7 +7,7 @@ import { ask, finish, sql, steps, token, until } from "./support.js";
 
 const client = follow({ table: "todo" }, token({ sub: "ann", lists: [7] }));
 const other = follow({ table: "tag" });
-let [list, nextId] = [7, 1];
+let [list, nextId] = ["7", 1];
 
 async function writeAndCompare() {
   await sql(`INSERT INTO shop.todo (id, list_id) VALUES (${nextId++}, 7), (${nextId++}, 8);
@@ -55,16 +55,24 @@ await steps({
   "a renamed table": breaks("RENAME TABLE shop.todo TO shop.away", "RENAME TABLE shop.away TO shop.todo"),
   "changed claims": resets(async () => {
     assert.doesNotMatch(client.received, /MARKER/);
-    [list, client.token] = [8, token({ sub: "ann", lists: [8] })];
+    [list, client.token] = ["8", token({ sub: "ann", lists: [8] })];
     await sql("UPDATE shop.todo SET likes = likes + 1");
   }),
   "a bulk load": resets(`INSERT INTO shop.todo (id, list_id)
     SELECT 1000 + a.n * 110 + b.n, 8 FROM shop.number a, shop.number b WHERE a.n < 100 AND b.n < 110`),
   "a restart of the node resets nobody": async () => {
     const before = client.resets;
-    await ask("restart");
+    await ask({ do: "kill" });
+    await ask({ do: "start" });
     await writeAndCompare();
     assert.equal(client.resets, before);
   },
+  "weft apply with a stricter rule": resets(async () => {
+    await sql("UPDATE shop.todo SET done = 1 WHERE id BETWEEN 1000 AND 1100");
+    await ask({ do: "edit", old: "list_id IN $lists", new: "list_id IN $lists AND done = FALSE" });
+    const applied = await ask({ do: "apply" });
+    assert.equal(applied.status, 0, applied.output);
+    list += " AND NOT done";
+  }),
 });
 await finish();

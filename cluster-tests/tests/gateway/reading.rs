@@ -16,6 +16,8 @@ use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
+use crate::operator::run_script;
+
 on_both_flavours! {
     two_hundred_clients_equal_their_queries_while_eight_sessions_write
     no_client_gets_what_its_rule_hides
@@ -92,15 +94,18 @@ async fn no_client_gets_what_its_rule_hides(flavour: Flavour) {
 }
 
 async fn ddl_and_changed_claims_reset_only_the_clients_of_their_table(flavour: Flavour) {
-    let restart = async |world: &mut GatewayWorld, _: Value| {
-        world.deployment.kill9(0);
-        world.start_nodes().await;
-        Value::Null
-    };
-    GatewayWorld::start(flavour, TABLES, RULES)
-        .await
-        .script_with("read-resets.js", Value::Null, restart)
-        .await;
+    run_script(&mut GatewayWorld::start(flavour, TABLES, RULES).await, "read-resets.js", Value::Null).await;
+}
+
+#[tokio::test]
+async fn a_full_window_resets_only_the_clients_that_need_its_lost_changes() {
+    let config = format!("{RULES}[apps.shop.limits]\nwindow = \"1MiB\"\n");
+    run_script(
+        &mut GatewayWorld::start(Flavour::MariaDb, TABLES, &config).await,
+        "read-window.js",
+        Value::Null,
+    )
+    .await;
 }
 
 #[tokio::test]
