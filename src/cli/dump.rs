@@ -36,8 +36,9 @@ pub async fn dump(name: &str, admin: &AdminArgs) -> Result<u8, Failure> {
     }
     std::io::stdout().flush().map_err(unwritten)?;
     let tail = String::from_utf8_lossy(&tail);
-    if tail.ends_with(LAST_LINE) {
-        return Ok(0);
+    match tail.rsplit_once(FAILURE_PREFIX) {
+        Some((_, why)) => Err(incomplete(why.trim_end())),
+        None if tail.ends_with(LAST_LINE) => Ok(0),
+        None => Err(broke()),
     }
-    Err(tail.lines().last().and_then(|line| line.strip_prefix(FAILURE_PREFIX)).map_or_else(broke, incomplete))
 }

@@ -8,6 +8,7 @@ use weft_actors::node::fill::{ChunkQuery, CopyError};
 use weft_actors::ports::{SourceError, TargetError};
 use weft_core::apply::copy::chunk::{ChunkRows, KeyCursor};
 use weft_core::apply::copy::job::{InspectedTable, Inspection};
+use weft_core::common::catalog::{Column, TableVersion};
 use weft_core::common::flavour::Flavour;
 use weft_core::common::tables::{NameCase, TableName, WEFT_SCHEMA};
 use weft_core::outputs::global::schema::merged_create;
@@ -23,6 +24,8 @@ pub struct MergedReader {
     sessions: BTreeMap<String, TableSession>,
     /// The result of the last [`MergedReader::list`].
     listing: Option<MergedListing>,
+    /// The merged table and columns of the last chunk, which all parts were then found to agree on.
+    agreed: Option<(TableName, Vec<Column>)>,
 }
 
 fn unreachable(error: SourceError) -> TargetError {
@@ -44,7 +47,7 @@ async fn session_at<'a>(
 
 impl MergedReader {
     pub fn new(members: Arc<GlobalMembers>) -> MergedReader {
-        MergedReader { members, sessions: BTreeMap::new(), listing: None }
+        MergedReader { members, sessions: BTreeMap::new(), listing: None, agreed: None }
     }
 
     /// Lists the merged tables as the members have them now.
@@ -120,10 +123,6 @@ impl MergedReader {
             .as_ref()
             .and_then(|listing| listing.0.get(&query.table))
             .ok_or(CopyError::Dropped)?;
-        if let Some(why) = parts.disagreement() {
-            self.listing = None;
-            return Err(CopyError::Waits(why));
-        }
         let mut rest = parts.after(query.after.as_ref());
         if rest.is_empty() {
             // The remaining parts were dropped. The last one is read again, because a chunk needs a definition.
@@ -135,11 +134,26 @@ impl MergedReader {
             let mut rows = self.chunk_of(&part, &own, &query.table, keys.as_deref_mut()).await?;
             let next_part = rest.peek().map(|(next, _)| next.start());
             if rows.count > 0 || next_part.is_none() {
+                self.require_agreed(&rows.table).await?;
                 rows.next = rows.next.map(|key| part.cursor(key)).or(next_part);
                 return Ok(rows);
             }
         }
         Err(CopyError::Dropped)
+    }
+
+    /// Fails if a chunk may have other columns than the global binlog. It is called after the read, because a schema change
+    /// can reach a part at any time.
+    async fn require_agreed(&mut self, read: &TableVersion) -> Result<(), CopyError> {
+        if self.agreed.as_ref().is_some_and(|(name, columns)| *name == read.name && *columns == read.columns)
+        {
+            return Ok(());
+        }
+        if let Some(why) = self.list().await?.0.get(&read.name).and_then(TableParts::disagreement) {
+            return Err(CopyError::Waits(why));
+        }
+        self.agreed = Some((read.name.clone(), read.columns.clone()));
+        Ok(())
     }
 
     async fn chunk_of(

@@ -31,6 +31,7 @@ use crate::node::peers::global;
 const CHUNK: ChunkSize = ChunkSize { rows: 10_000, bytes: 2 << 20 };
 /// How long a member or the global binlog may take for one step.
 const SILENCE_MAX: Duration = Duration::from_secs(50);
+const STALL_MAX: Duration = Duration::from_secs(3_600);
 const DUMPS_MAX: usize = 4;
 static DUMPS: Semaphore = Semaphore::const_new(DUMPS_MAX);
 
@@ -166,6 +167,7 @@ impl DumpJob {
         if sql.is_empty() {
             return Ok(());
         }
-        self.out.send(Ok(sql.into())).await.map_err(|_| "the client disconnected".to_owned())
+        let sent = self.out.send_timeout(Ok(sql.into()), STALL_MAX).await;
+        sent.map_err(|_| "the client disconnected, or read nothing for an hour".to_owned())
     }
 }

@@ -30,8 +30,9 @@ use crate::outputs::archive::file::ArchivePosition;
 const STATEMENT_BYTES: usize = 512 << 10;
 /// The last line of a complete dump.
 pub const LAST_LINE: &str = "-- The dump is complete.\n";
-/// The last line of a dump that failed is this text and the reason. It is not SQL, so loading the dump fails too.
-pub const FAILURE_PREFIX: &str = "THE DUMP IS INCOMPLETE: ";
+/// A dump that failed ends with this text and the reason. The first line is not SQL, so loading the dump fails too. The
+/// reason is a comment, because it can contain the names of tables.
+pub const FAILURE_PREFIX: &str = "THE DUMP IS INCOMPLETE;\n-- Reason: ";
 
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum SqlDumpError {
