@@ -133,7 +133,8 @@ fn an_incompatible_shard_stops_the_log_and_a_skip_omits_the_table_until_all_agre
 #[test]
 fn changes_that_would_leave_wrong_rows_stop_the_log() {
     let added = ["id int=1", "v int=1", "s varchar(10)=a", "c int=1"];
-    let cases: [(&[(usize, &str)], &[&str], &str); 5] = [
+    type Case<'a> = (&'a [(usize, &'a str)], &'a [&'a str], &'a str);
+    let cases: [Case<'_>; 5] = [
         (&[(0, "TRUNCATE @")], &ROW, "was truncated"),
         (
             &[(0, "DROP TABLE @"), (0, "CREATE TABLE @ (id INT PRIMARY KEY, v INT, s VARCHAR(10) NOT NULL)")],
@@ -180,7 +181,13 @@ fn a_table_that_was_altered_outside_the_binlog_is_read_again_after_a_skip() {
     assert!(shards.0.needs_tables("s1") && !shards.0.needs_tables("s2"));
     let elements = format!("{TABLE}, c int");
     assert_eq!(brief(shards.0.join("s1", member(&[("t_0", elements.as_str())]))), ["ADD COLUMN c int NULL"]);
+    assert_eq!(
+        shards.row(0, &ROW).as_deref(),
+        Ok("omitted"),
+        "it is older than the definition that was read"
+    );
     assert_eq!(shards.row(0, &row).as_deref(), Ok("id=1 v=1 s=a c=4"));
+    assert!(shards.row(0, &ROW).is_err(), "the skip does not cover a later change");
 }
 
 #[test]

@@ -44,7 +44,7 @@ use crate::common::tables::{TableName, quote};
 use merged::{MergedTable, ShardName};
 use table::TableSpec;
 
-const GONE_MAX: usize = 1_000;
+const OUTDATED_MAX: usize = 1_000;
 
 /// A statement for the log. It is in utf8mb4, and for a session without any `sql_mode`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -97,8 +97,9 @@ struct MemberState {
     schemas: BTreeMap<String, String>,
     /// Tables whose definitions the binlog does not show, each with whether it came with rows.
     unread: Vec<(TableName, bool)>,
-    /// The latest of those that no longer existed when they were read. Their rows are omitted.
-    gone: Vec<TableName>,
+    /// Those that were gone when they were read, or were read again after a skip. Their rows may be older than the
+    /// definition that was read, and are omitted until one fits it.
+    outdated: Vec<TableName>,
 }
 
 type MemberStates = BTreeMap<String, MemberState>;
@@ -163,17 +164,20 @@ impl MergedSchema {
             collation,
             schemas,
             unread: Vec::new(),
-            gone: Vec::new(),
+            outdated: Vec::new(),
         };
         let before = self.members.insert(member.to_owned(), state);
         self.touch_members();
         let has_new_routes = before.as_ref().is_none_or(|before| before.routes != self.routes);
-        let (unread, mut gone) = before.map(|before| (before.unread, before.gone)).unwrap_or_default();
-        gone.extend(
-            unread.iter().map(|(table, _)| table.clone()).filter(|table| !tables.contains_key(table)),
-        );
-        gone.drain(..gone.len().saturating_sub(GONE_MAX));
-        self.members.entry(member.to_owned()).and_modify(|state| state.gone = gone);
+        let (unread, mut outdated) =
+            before.map(|before| (before.unread, before.outdated)).unwrap_or_default();
+        let is_outdated = |table: &TableName| {
+            let name = ShardName { member: member.to_owned(), table: table.clone() };
+            !tables.contains_key(table) || self.find(&name).is_some()
+        };
+        outdated.extend(unread.iter().map(|(table, _)| table.clone()).filter(is_outdated));
+        outdated.drain(..outdated.len().saturating_sub(OUTDATED_MAX));
+        self.members.entry(member.to_owned()).and_modify(|state| state.outdated = outdated);
         let (routes, mut log) = (self.routes.clone(), Vec::new());
         let is_rerouted =
             |table: &TableName, to: &TableName| routes.route(member, table).as_ref() != Some(to);
@@ -196,6 +200,10 @@ impl MergedSchema {
             if let Some(table) = table {
                 table.damage = Some(format!("{name} was renamed from a table whose rows are not in the log"));
             }
+        }
+        // This ends the omission of a merged table even if its shard no longer exists.
+        for merged in unread.iter().filter_map(|(table, _)| routes.route(member, table)) {
+            self.settle(&merged, &mut log);
         }
         log
     }
@@ -229,14 +237,8 @@ impl MergedSchema {
             reason,
         };
         let found = self.find(&name).map(|(merged, at)| (&self.tables[&merged], at));
-        let is_gone =
-            found.is_none() && self.members.get(member).is_some_and(|known| known.gone.contains(&name.table));
-        if is_gone
-            || found
-                .map(|(table, _)| table)
-                .or(self.tables.get(&routed))
-                .is_some_and(|table| table.is_omitted)
-        {
+        let is_outdated = self.members.get(member).is_some_and(|known| known.outdated.contains(&name.table));
+        if found.map(|(table, _)| table).or(self.tables.get(&routed)).is_some_and(|table| table.is_omitted) {
             return Ok(MergedRows::Omit);
         }
         let fits = |spec: &TableSpec| {
@@ -245,11 +247,18 @@ impl MergedSchema {
                 && version.columns[spec.columns.len()..].iter().all(|hidden| is_hidden(&hidden.name))
         };
         let Some((table, at)) = found.filter(|(table, at)| fits(&table.shards[*at].spec)) else {
+            if is_outdated {
+                return Ok(MergedRows::Omit);
+            }
             let reason = format!("{name} was created or altered by a statement that is not in its binlog");
             let stop = stop(found.map_or(&routed, |(table, _)| &table.name), reason);
             self.mismatched = Some(name);
             return Err(stop);
         };
+        if let Some(known) = self.members.get_mut(member).filter(|_| is_outdated) {
+            known.outdated.retain(|table| *table != name.table);
+            self.have_members_changed = true;
+        }
         let shard = &table.shards[at];
         if let Some(reason) = table.damage.clone().or_else(|| table.obstacle(shard)) {
             return Err(stop(&table.name, reason));
