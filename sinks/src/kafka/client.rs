@@ -40,6 +40,7 @@ pub(super) struct KafkaSettings {
     pub timeout: Duration,
     pub epoch: u64,
     pub exactly_once: bool,
+    pub uses_tls: bool,
     pub create_topics: Option<TopicLayout>,
     /// All owners of the feed use the same id, so that each fences the previous one.
     pub transactional_id: String,
@@ -71,6 +72,7 @@ impl KafkaSettings {
             timeout,
             epoch,
             exactly_once: options.exactly_once,
+            uses_tls: url.tls,
             create_topics: options.create_topics,
             transactional_id,
             positions_topic: format!("weft.positions.{}", options.feed),

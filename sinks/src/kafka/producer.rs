@@ -56,7 +56,16 @@ impl FeedProducer {
                 || (reports.all_brokers_down && began.elapsed() > REFUSING_MAX);
             drop(reports);
             if hopeless || began.elapsed() > self.settings.timeout || abandoned() {
-                return Err(self.silence());
+                return Err(match self.silence() {
+                    // A listener with TLS closes other connections without a word.
+                    SinkError::Unreachable { why, retry_after } if !self.settings.uses_tls => {
+                        SinkError::Unreachable {
+                            why: why + ". If that port uses TLS, write kafkas://",
+                            retry_after,
+                        }
+                    }
+                    error => error,
+                });
             }
         }
         Ok(())
