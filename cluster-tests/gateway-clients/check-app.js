@@ -57,6 +57,7 @@ await steps({
   async "mistakes in the file are named with their keys"() {
     for (const [old, wrong, message] of [
       ['read = "author = $sub"', 'read = "author = "', /apps\.shop\.tables\.shop\.journal\.read is not valid/],
+      ["list_id <> 9", "list_id <> 'nine'", /\[app-rule\].*write rule/],
       ['"shop.news"]', '"other.todo"]', /could not tell the two apart/],
       ['jwks = "jwks.json"', 'jwks = "http://127.0.0.1/keys"', /not an HTTPS URL/],
       ["https://shop.example", "https://shop.example/page", /is not an origin/],

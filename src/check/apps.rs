@@ -5,12 +5,16 @@ mod account;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use weft_core::common::catalog::is_same_column;
+use weft_core::capture::binlog::pack;
+use weft_core::common::catalog::sql_type::SqlType;
+use weft_core::common::catalog::{Column, TableVersion, is_same_column};
+use weft_core::common::charset::BINARY;
 use weft_core::common::tables::TableName;
-use weft_core::outputs::gateway::app::ExposedTable;
+use weft_core::outputs::gateway::app::{AppSpec, ExposedTable};
+use weft_core::outputs::gateway::layout::{TableLayout, read_tables};
 
-use super::facts::{InstanceFacts, TableFacts};
-use super::finding::Finding;
+use super::facts::{ColumnFacts, InstanceFacts, TableFacts};
+use super::finding::{Finding, Level};
 use crate::config::{App, Deployment};
 
 pub(super) use account::look as look_at_server;
@@ -21,6 +25,11 @@ pub(super) fn look(deployment: &Deployment, facts: &BTreeMap<String, InstanceFac
         for app in deployment.apps_of(&facts.instance) {
             let mut found = of_instance(deployment, facts);
             found.extend(app.spec.tables.iter().flat_map(|table| of_table(facts, table)));
+            if found.iter().all(|finding| finding.level != Level::Error) {
+                found.extend(
+                    read_tables(&app.spec).iter().filter_map(|name| unfit_rule(&app.spec, facts, name)),
+                );
+            }
             // Several rules may use one membership table.
             let mut seen = BTreeSet::new();
             found.retain(|finding| seen.insert(finding.what.clone()));
@@ -171,4 +180,46 @@ fn of_storage(facts: &InstanceFacts, table: &TableFacts) -> Vec<Finding> {
         findings.push(Finding::error("app-cascade", instance, what, fix));
     }
     findings
+}
+
+/// Finds a rule that compares a column with a value of another type, or uses a type that cannot be compared.
+fn unfit_rule(app: &AppSpec, facts: &InstanceFacts, name: &TableName) -> Option<Finding> {
+    // The facts lack the ids of collations, and rules only need to know which columns are text.
+    const UTF8MB4_BIN: u16 = 46;
+    let table = facts.table(name)?;
+    let column = |own: &ColumnFacts| {
+        let kind = SqlType::read(&own.column_type);
+        let is_bytes = kind.name.ends_with("binary") || kind.name.ends_with("blob");
+        let described = Column {
+            name: own.name.clone(),
+            type_code: 0,
+            meta: 0,
+            nullable: own.nullable,
+            unsigned: kind.unsigned,
+            collation: if own.collation.is_some() {
+                UTF8MB4_BIN
+            } else if is_bytes {
+                BINARY
+            } else {
+                0
+            },
+            column_type: Some(own.column_type.clone()),
+            default: None,
+            generated: own.generated,
+            labels: kind.labels(),
+        };
+        pack::typed(&described, facts.dialect().flavour()).ok()
+    };
+    let key = table.keys.iter().filter(|part| part.key == "PRIMARY");
+    let position = |name: &String| Some(table.columns.iter().position(|own| own.name == *name)? as u16);
+    let version = TableVersion {
+        name: name.clone(),
+        columns: table.columns.iter().map(column).collect::<Option<_>>()?,
+        primary_key: key.filter_map(|part| position(&part.column)).collect(),
+        unique_keys: Vec::new(),
+        foreign_keys: Vec::new(),
+        exact: true,
+    };
+    let what = format!("table {name} cannot be served: {}", TableLayout::new(app, &version, &[]).err()?);
+    Some(Finding::error("app-rule", &facts.instance, what, "correct the rule"))
 }
