@@ -37,6 +37,9 @@ const FORGET: &str = "DELETE FROM `weft`.`client` WHERE `written` < UTC_DATE() -
 pub const MYSQL_LAST_GTID: &str = "SELECT GTID FROM performance_schema.events_transactions_current WHERE THREAD_ID = PS_CURRENT_THREAD_ID()";
 /// How long a table's engine and AUTO_INCREMENT column are taken to stay the same.
 const EXAMINE_EVERY: Duration = Duration::from_secs(5);
+/// Among several servers, another may be promoted while the old primary still accepts writes. A session is replaced after
+/// this time, and the new one looks for the primary.
+const PRIMARY_TRUSTED_FOR: Duration = Duration::from_secs(30);
 const WARN_EVERY: Duration = Duration::from_secs(10);
 
 /// Opens the sessions of one application.
@@ -101,7 +104,8 @@ impl AppDatabase {
             Flavour::MySql => conn.query_drop(MYSQL_LAST_GTID).await.is_ok().then_some(MYSQL_LAST_GTID),
         };
         let commit = last_gtid.map_or("COMMIT".to_owned(), |question| format!("COMMIT; {question}"));
-        Ok(AppSession { conn, commit, examined: HashMap::new(), log: self.log.clone() })
+        let trusted_until = (!self.servers.is_one()).then(|| Instant::now() + PRIMARY_TRUSTED_FOR);
+        Ok(AppSession { conn, commit, trusted_until, examined: HashMap::new(), log: self.log.clone() })
     }
 }
 
@@ -129,6 +133,8 @@ pub struct AppSession {
     conn: Conn,
     /// The statements that commit and ask for the GTID.
     commit: String,
+    /// `None` if the instance has only one server.
+    trusted_until: Option<Instant>,
     /// When each table was examined, and its AUTO_INCREMENT column.
     examined: HashMap<TableName, (Instant, Option<String>)>,
     log: Arc<WriteLog>,
@@ -148,6 +154,9 @@ impl AppSession {
 
 impl WriteSession for AppSession {
     async fn begin(&mut self, clients: &[ClientId]) -> Result<Vec<ClientRecord>, WriteFault> {
+        if self.trusted_until.is_some_and(|until| until < Instant::now()) {
+            return Err(WriteFault::Lost);
+        }
         let mut results = Vec::new();
         self.conn
             .query_all(&statements::begin(clients), &mut results)
