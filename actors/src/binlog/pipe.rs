@@ -197,6 +197,8 @@ impl CaptureDriver {
             CaptureEffect::ReadSearch => {
                 let search = self.search.as_mut().expect("the engine opens a dump before it reads");
                 self.engine.searched(search.next().await?);
+                // The dump always has events ready, so a long search would hold up the node's other tasks.
+                tokio::task::yield_now().await;
             }
             CaptureEffect::CloseSearch => self.search = None,
         }
