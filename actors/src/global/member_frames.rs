@@ -257,11 +257,13 @@ impl MemberFrames {
 
     async fn next_frame(&mut self, reader: usize) -> Result<Option<FrameRef>, ReadFailure> {
         loop {
+            let (after, is_refilling) = (self.readers[reader].read_to(), self.readers[reader].is_refilling());
             let item = self.readers[reader].next().await;
             // Catalog entries are stored before the frames that need them.
             self.read_catalog()?;
             match item.map_err(|error| self.failure_of(error))? {
-                HistoryItem::Frame(_) if self.since.is_none() => {
+                // The member was captured without the global instance for a while. Opening the reader again starts a refill.
+                HistoryItem::Frame(_) if !is_refilling && self.since.is_none_or(|since| since > after) => {
                     return Err(ReadFailure::Unavailable(not_captured(&self.capture)));
                 }
                 HistoryItem::Frame(bytes) => return Ok(Some(bytes)),
