@@ -20,6 +20,7 @@ use weft_core::capture::binlog::format::Format;
 use weft_core::capture::pipeline::member::BarrierRound;
 use weft_core::common::scn::Scn;
 use weft_core::common::stop::Reason;
+use weft_core::outputs::global::cascades::MissedCascades;
 use weft_core::outputs::global::checkpoint::{MergeCheckpoint, RecoveredMerge};
 use weft_core::outputs::global::log_writer::LogWriter;
 use weft_core::outputs::global::order::{Lookahead, MergeOrder, MergeStep, MergeWait};
@@ -51,6 +52,8 @@ pub(super) struct Merger<'a> {
     checked_revision: Option<u64>,
     log: LogWriter,
     rows: RowTranscriber,
+    /// By member.
+    cascades: Vec<MissedCascades>,
     /// The tables of admitted members whose first barrier has not been passed yet.
     joining: BTreeMap<usize, MemberTables>,
     /// Why the cursors that are held cannot move.
@@ -98,6 +101,7 @@ impl<'a> Merger<'a> {
             checked_revision: None,
             log: LogWriter::new(instance, duty.server_id, format, names.len(), &listing.gtids),
             rows: RowTranscriber::default(),
+            cascades: names.iter().map(|_| MissedCascades::default()).collect(),
             joining: BTreeMap::new(),
             refused: Vec::new(),
             skipped: Vec::new(),

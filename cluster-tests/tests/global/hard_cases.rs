@@ -17,6 +17,29 @@ cluster_tests::on_both_flavours! {
     slow_a_backlog_without_barriers_is_merged_and_lost_changes_stop_the_log
 }
 
+/// MySQL logs cascades since 9.6, so only MariaDB can miss one.
+#[tokio::test]
+async fn a_cascade_that_is_added_later_and_is_not_logged_stops_the_log() {
+    let mut options = ShardsOptions::of(Flavour::MariaDb);
+    options.schema += "; CREATE TABLE shop.cards (id INT PRIMARY KEY, account INT, KEY owner (account))";
+    let shards = Shards::start(options).await;
+    shards.open_accounts().await;
+    let (replica, server) = (GlobalReplica::of(&shards).await, &shards.servers[0]);
+    let key = "ADD CONSTRAINT owner FOREIGN KEY (account) REFERENCES shop.accounts (id) ON DELETE CASCADE";
+    server
+        .execute(&format!(
+            "ALTER TABLE shop.cards {key}; INSERT INTO shop.cards VALUES (1, 1); {}",
+            add(1, 5)
+        ))
+        .await;
+    wait_for_balance(&replica, 1, 1_005).await;
+    server.execute(&format!("DELETE FROM {ACCOUNTS_TABLE} WHERE id = 1")).await;
+    let wait = wait_for_code(&shards, "cascade-not-logged").await;
+    assert!(wait["reason"].as_str().is_some_and(|reason| reason.contains("shop.cards at sh.s1")), "{wait}");
+    skip(&shards, GLOBAL).await;
+    shards.assert_equal_accounts(&replica).await;
+}
+
 async fn skip(shards: &Shards, instance: &str) -> String {
     let (status, out, err) = shards.weft(&["instance", "skip", instance]).await;
     assert_eq!(status, Some(0), "{out}{err}");

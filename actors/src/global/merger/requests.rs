@@ -11,6 +11,7 @@ use weft_core::outputs::global::order::{MemberEntry, MergeWait};
 use weft_core::outputs::global::release::LogMark;
 use weft_core::outputs::global::status::{LogWait, MergedMember, MergerStatus};
 
+use super::writing::{Omission, RefusedWrite};
 use super::{Merger, TICK};
 use crate::global::term::MergerRequest;
 
@@ -186,23 +187,7 @@ impl Merger<'_> {
                     self.members[member].name()
                 )
             }
-            SkipAction::LeaveOut => {
-                let refused = self.refused.remove(0);
-                let statements =
-                    refused.table.as_ref().map(|table| self.schema.skip(table)).unwrap_or_default();
-                self.log_statements(statements, None);
-                match refused.table {
-                    Some(table) => format!("the rows of {table}, until its shards agree"),
-                    None => {
-                        self.skipped.push((refused.member, refused.scn));
-                        format!(
-                            "the transaction with SCN {} of {}",
-                            refused.scn,
-                            self.members[refused.member].name()
-                        )
-                    }
-                }
-            }
+            SkipAction::LeaveOut => self.leave_out(),
             SkipAction::Separate(member) => {
                 self.order.separate(member);
                 self.waiting = None;
@@ -216,6 +201,26 @@ impl Merger<'_> {
         self.counters.skips += 1;
         tracing::warn!(instance = self.running.instance, "an operator has abandoned {what}");
         Ok(what)
+    }
+
+    fn leave_out(&mut self) -> String {
+        let RefusedWrite { member, scn, omission, .. } = self.refused.remove(0);
+        let name = self.members[member].name();
+        let (statements, what) = match omission {
+            Omission::Table(table) => {
+                (self.schema.skip(&table), format!("the rows of {table}, until its shards agree"))
+            }
+            Omission::Commit => {
+                self.skipped.push((member, scn));
+                (Vec::new(), format!("the transaction with SCN {scn} of {name}"))
+            }
+            Omission::Cascades => {
+                self.cascades[member].accept();
+                (Vec::new(), format!("the rows that the foreign keys of {name} change"))
+            }
+        };
+        self.log_statements(statements, None);
+        what
     }
 
     fn skip_schema_changes(&mut self, wait: Option<LogWait>) -> Result<String, Reason> {

@@ -26,13 +26,22 @@ use crate::offload::in_place;
 
 const TABLES_AGAIN_AFTER: Duration = Duration::from_millis(500);
 
+/// What `skip` leaves out, so that a refused commit can pass.
+#[derive(Debug, Clone)]
+pub(super) enum Omission {
+    Commit,
+    /// The rows of this merged table, until its shards agree.
+    Table(TableName),
+    /// The rows that the member's foreign keys change.
+    Cascades,
+}
+
 /// A commit that cannot be written.
 #[derive(Debug, Clone)]
 pub(super) struct RefusedWrite {
     pub member: usize,
     pub scn: Scn,
-    /// The merged table, if the cause is its definition. `skip` then omits the table's rows, and otherwise the commit.
-    pub table: Option<TableName>,
+    pub omission: Omission,
     pub reason: Reason,
     pub since: Instant,
 }
@@ -176,15 +185,18 @@ impl Merger<'_> {
         if is_omitted || self.skipped.contains(&(source.member, source.scn)) {
             return Ok(0);
         }
-        let refused = |table: Option<TableName>, code: StopCode, what: String| {
-            let lost =
-                table.as_ref().map_or("the transaction".to_owned(), |table| format!("the rows of {table}"));
+        let refused = |omission: Omission, code: StopCode, what: String| {
+            let lost = match &omission {
+                Omission::Commit => "the transaction".to_owned(),
+                Omission::Table(table) => format!("the rows of {table}"),
+                Omission::Cascades => "those changes".to_owned(),
+            };
             let reason = code.because(format!(
                 "{what}. To leave out {lost}, run `weft instance skip {instance}`. Readers of the log must then reload \
                  what is left out"
             ));
             let (member, scn, since) = (source.member, source.scn, Instant::now());
-            WriteFailure::Refused(Box::new(RefusedWrite { member, scn, table, reason, since }))
+            WriteFailure::Refused(Box::new(RefusedWrite { member, scn, omission, reason, since }))
         };
         let tables = &self.running.duty.routes.tables;
         // Capture replaces a transaction whose rows are not in the binlog by a statement without an event.
@@ -195,19 +207,27 @@ impl Merger<'_> {
                 "{} logged the transaction with SCN {} without its complete rows",
                 member.name, source.scn
             );
-            return Err(refused(None, StopCode::RowsNotLogged, what));
+            return Err(refused(Omission::Commit, StopCode::RowsNotLogged, what));
+        }
+        if let Some(key) = self.cascades[source.member].unlogged_by(member, &self.running.duty.routes, frame)
+        {
+            let what = format!(
+                "the foreign key {} may have changed rows of {} at {}, whose server does not log cascades",
+                key.name, key.child, member.name
+            );
+            return Err(refused(Omission::Cascades, StopCode::CascadeNotLogged, what));
         }
         self.rows.write((&mut self.log, &mut self.schema), (member, frame), pass).map_err(|error| match error
         {
             TranscribeError::Schema(stop) => {
-                refused(Some(stop.table.clone()), StopCode::ShardsDiffer, stop.to_string())
+                refused(Omission::Table(stop.table.clone()), StopCode::ShardsDiffer, stop.to_string())
             }
             other => {
                 let what = format!(
                     "the transaction with SCN {} of {} cannot be read: {other}",
                     source.scn, member.name
                 );
-                refused(None, StopCode::RowUnreadable, what)
+                refused(Omission::Commit, StopCode::RowUnreadable, what)
             }
         })
     }
@@ -287,7 +307,10 @@ impl Merger<'_> {
 
     fn note_flushed(&mut self) {
         self.log.note_flushed();
-        let Some(mark) = LogMark::at_end_of(&self.running.copy.store.listing()) else { return };
+        let released = self.running.released.borrow().as_ref().map(|mark| mark.end);
+        // A part of a large transaction does not move the end of the listing.
+        let mark = LogMark::at_end_of(&self.running.copy.store.listing());
+        let Some(mark) = mark.filter(|mark| Some(mark.end) > released) else { return };
         let had_none = self.running.tracker.update(|tracker| {
             let had_none = tracker.unreleased() == 0;
             tracker.wrote(mark);

@@ -147,6 +147,8 @@ stop_codes! {
     XaMisused = "xa-misused",
     /// A shard's rows do not fit the merged table of a global binlog.
     ShardsDiffer = "shards-differ",
+    /// A foreign key changes rows of a global binlog's tables without logging them.
+    CascadeNotLogged = "cascade-not-logged",
     /// A member has lost changes that a global binlog has or needs.
     GlobalChangesLost = "global-changes-lost",
     /// The reachable nodes lack a part of a global binlog that was released.

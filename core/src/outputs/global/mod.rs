@@ -10,10 +10,12 @@
 //! | [`log_writer`] | Encodes the log's files. |
 //! | [`row_order`] | The order of the rows within an XA transaction. |
 //! | [`transcribe`] | Writes a member's rows into the log. |
+//! | [`cascades`] | Notices cascades that a member does not log. |
 //! | [`status`] | What the merger reports. |
 //! | [`tables`] | The members' tables that make up each merged table, for copies. |
 //! | [`dump`] | Renders a dump as SQL. |
 
+pub mod cascades;
 pub mod checkpoint;
 pub mod dump;
 pub mod log_writer;

@@ -45,7 +45,7 @@ pub struct FrameMember<'a> {
 }
 
 impl<'a> FrameMember<'a> {
-    fn table(&self, id: CatalogId) -> Result<&'a TableVersion, TranscribeError> {
+    pub(super) fn table(&self, id: CatalogId) -> Result<&'a TableVersion, TranscribeError> {
         match self.catalog.get(id.0 as usize).map(|entry| &entry.what) {
             Some(CatalogItem::Table(table)) => Ok(table),
             _ => Err(TranscribeError::UnknownTable(id)),
