@@ -47,7 +47,10 @@ await steps({
     "ALTER TABLE shop.note DROP FOREIGN KEY c",
   ),
   "a missing index": finds(/^warning +\[app-index\]/, "ALTER TABLE shop.todo DROP INDEX list_id"),
-  "a missing privilege": finds(/\[app-grant\].*GRANT INSERT ON weft/, "REVOKE INSERT ON weft.* FROM shop_app@'%'"),
+  "a missing privilege": finds(
+    /\[app-grant\].*GRANT CREATE, SELECT, INSERT, UPDATE, DELETE ON `weft`.`client` /,
+    "REVOKE ALL ON weft.client FROM shop_app@'%'",
+  ),
   "a locked account": finds(
     /\[app-account\]/,
     "ALTER USER shop_app@'%' ACCOUNT LOCK",

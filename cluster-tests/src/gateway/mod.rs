@@ -126,7 +126,7 @@ pub async fn create_account(server: &Server) {
     let sql = format!(
         "SET sql_log_bin = 0; CREATE USER shop_app@'%' IDENTIFIED BY '{PASSWORD}'; \
          GRANT SELECT, INSERT, UPDATE, DELETE ON shop.* TO shop_app@'%'; \
-         GRANT SELECT, INSERT, UPDATE, DELETE ON weft.* TO shop_app@'%'"
+         GRANT CREATE, SELECT, INSERT, UPDATE, DELETE ON weft.client TO shop_app@'%'"
     );
     server.execute(&sql).await;
 }

@@ -11,6 +11,7 @@ use weft_mysql::checked_query::CheckedQuery;
 use weft_mysql::connect::{Endpoint, cause, connect_to_examine};
 use weft_mysql::grants::Grants;
 use weft_mysql::schema::account;
+use weft_mysql::schema::gateway_clients::CLIENT;
 
 use super::of_app;
 use crate::check::facts::InstanceFacts;
@@ -86,19 +87,20 @@ async fn privileges(app: &App, endpoint: Endpoint, facts: &InstanceFacts) -> Res
     let mut conn = connect_to_examine(&endpoint).await.map_err(|error| error.to_string())?;
     let grants = Grants::read(&mut conn).await.map_err(|error| cause(&error))?;
     let (account, instance) = (&grants.account, &facts.instance);
-    // A privilege cannot be granted on a table that does not exist yet, so that of weft.client is asked for on its schema.
-    let mut needed = vec![(TableName::new(WEFT_SCHEMA, "client"), "weft.*".to_owned(), &WRITING[..])];
+    let mut needed = vec![(TableName::new(WEFT_SCHEMA, CLIENT.name), &WRITING[..])];
     for table in app.spec.tables.iter().filter(|table| table.write.is_some()) {
-        needed.push((table.name.clone(), table.name.quoted(), &WRITING[..]));
+        needed.push((table.name.clone(), &WRITING[..]));
         let members = table.rules().flat_map(|rule| rule.membership_tables());
-        needed.extend(members.map(|name| (name.clone(), name.quoted(), &WRITING[..1])));
+        needed.extend(members.map(|name| (name, &WRITING[..1])));
     }
     let mut statements = Vec::new();
-    for (table, scope, privileges) in needed {
+    for (table, privileges) in needed {
         let missing = Vec::from_iter(
             privileges.iter().copied().filter(|privilege| !grants.on_table(privilege, &table)),
         );
-        let statement = format!("GRANT {} ON {scope} TO {account}", missing.join(", "));
+        // The node creates weft.client later, and only a grant that includes CREATE may name a missing table.
+        let create = if table.is_internal() { "CREATE, " } else { "" };
+        let statement = format!("GRANT {create}{} ON {} TO {account}", missing.join(", "), table.quoted());
         if !missing.is_empty() && !statements.contains(&statement) {
             statements.push(statement);
         }
