@@ -1,5 +1,5 @@
 //! What clients and operators write for the sync gateway. Each line of the input is read as the query string of a shape, as a
-//! rule, and as an offset.
+//! rule, as an offset, and as the body of a write.
 
 use weft_core::capture::binlog::image::{DATETIME2, LONG, NEWDECIMAL, VARCHAR};
 use weft_core::common::catalog::{Column, TableVersion};
@@ -9,6 +9,7 @@ use weft_core::outputs::gateway::condition::BoundCondition;
 use weft_core::outputs::gateway::electric::ShapeQuery;
 use weft_core::outputs::gateway::offset::{OffsetKey, parse_signed};
 use weft_core::outputs::gateway::rule::AccessRule;
+use weft_core::outputs::gateway::write::{OPERATIONS_MAX, WriteRequest};
 
 pub fn run(data: &[u8]) {
     let (table, key) = (table(), OffsetKey::new(b"secret", "app"));
@@ -27,6 +28,9 @@ pub fn run(data: &[u8]) {
                 assert_eq!(rule.check(&table), Ok(()), "a rule that can be bound fits its table");
                 has_only_parameters(&condition, &table);
             }
+        }
+        if let Ok(write) = WriteRequest::parse(line.as_bytes()) {
+            assert!(write.operations.len() <= OPERATIONS_MAX);
         }
         assert!(key.verify(line).is_none(), "an offset was forged");
         if let Some((tag, offset)) = parse_signed(line) {
