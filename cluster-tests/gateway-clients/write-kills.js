@@ -1,4 +1,5 @@
-// Fifty clients of weft.js write through a load balancer while each of three nodes is killed twice.
+// Fifty clients of weft.js write through a load balancer while each of three nodes is killed, and while a
+// replica is promoted.
 
 import assert from "node:assert/strict";
 
@@ -31,12 +32,14 @@ async function progress() {
 
 const authors = Array.from({ length: 50 }, (_, at) => `user-${at}`);
 const writing = Promise.all(authors.map(writeAs));
-for (const node of [0, 1, 2, 0, 1, 2]) {
+for (const node of [0, 1, 2]) {
   await progress();
   await ask({ do: "kill", node });
   await progress();
   await ask({ do: "start", node });
 }
+await ask({ do: "promote" });
+await progress();
 isWriting = false;
 
 const acknowledged = await writing;

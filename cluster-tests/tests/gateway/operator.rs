@@ -4,6 +4,8 @@ use cluster_tests::gateway::GatewayWorld;
 use cluster_tests::nodes::run_program;
 use serde_json::{Value, json};
 
+use crate::reading::switch_to_replica;
+
 /// Runs a script of `gateway-clients`, which may call `ask` with the requests of [`operate`].
 pub async fn run_script(world: &mut GatewayWorld, name: &str, input: Value) {
     world.script_with(name, input, operate).await;
@@ -26,6 +28,7 @@ async fn operate(world: &mut GatewayWorld, asked: Value) -> Value {
             world.deployment.start(node);
             world.wait_ready(node).await;
         }
+        "promote" => switch_to_replica(world).await,
         "log" => return world.deployment.log(node).into(),
         command @ ("apply" | "check") => {
             let (config, admin) = (world.deployment.config(), world.deployment.admin_url(node));

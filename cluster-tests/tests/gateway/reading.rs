@@ -119,8 +119,9 @@ async fn an_application_at_its_limits_does_not_affect_another() {
 
 /// Starts a site whose instance has a replica, which becomes the second of the world's servers. Weft's account may only read
 /// the application's tables.
-async fn with_replica(flavour: Flavour, nodes: usize) -> GatewayWorld {
-    let mut world = GatewayPlan { flavour, nodes, ..GatewayPlan::new(TABLES, RULES) }.prepare().await;
+pub async fn start_with_replica(plan: GatewayPlan) -> GatewayWorld {
+    let flavour = plan.flavour;
+    let mut world = plan.prepare().await;
     let replica = Server::start(ServerOptions::of(flavour, 13).gtid_domain(11).arg("--read-only=ON")).await;
     let (primary, rights) = (&world.servers[0], flavour.global_rights());
     let account = format!(
@@ -146,6 +147,17 @@ async fn with_replica(flavour: Flavour, nodes: usize) -> GatewayWorld {
     wait_replicated(&world).await;
     world.start_nodes().await;
     world
+}
+
+async fn with_replica(flavour: Flavour, nodes: usize) -> GatewayWorld {
+    start_with_replica(GatewayPlan { flavour, nodes, ..GatewayPlan::new(TABLES, RULES) }).await
+}
+
+/// Replaces the primary by its replica, without losing a commit.
+pub async fn switch_to_replica(world: &mut GatewayWorld) {
+    world.servers[0].execute("SET GLOBAL read_only = ON").await;
+    stop_replica(world).await;
+    promote(world).await;
 }
 
 async fn wait_replicated(world: &GatewayWorld) {
@@ -181,9 +193,7 @@ async fn slow_killed_nodes_and_a_promoted_replica_reset_no_client(flavour: Flavo
             world.deployment.wait_ready(node as usize).await;
             world.wait_ready(node as usize).await;
         } else {
-            world.servers[0].execute("SET GLOBAL read_only = ON").await;
-            stop_replica(world).await;
-            promote(world).await;
+            switch_to_replica(world).await;
         }
         Value::Null
     };

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use cluster_tests::browser::chromium_or_skip;
-use cluster_tests::gateway::{GatewayPlan, GatewayWorld, RoundRobin};
+use cluster_tests::gateway::{GatewayPlan, GatewayWorld, RoundRobin, create_account};
 use cluster_tests::nodes::program;
 use cluster_tests::ports::Port;
 use cluster_tests::servers::{Flavour, has_mysql};
@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 
 use crate::operator::run_script;
+use crate::reading::start_with_replica;
 
 /// The tables of all these tests, and their rules.
 const CONFIG: &str = include_str!("../../gateway-clients/write-tables.toml");
@@ -62,8 +63,9 @@ async fn tanstack_db_settles_its_writes_by_txid_on_mysql() {
 }
 
 #[tokio::test]
-async fn slow_fifty_clients_write_once_and_in_order_while_nodes_are_killed() {
-    let mut world = GatewayPlan { nodes: 3, ..plan() }.start().await;
+async fn slow_fifty_clients_write_once_and_in_order_while_nodes_are_killed_and_a_replica_is_promoted() {
+    let mut world = start_with_replica(GatewayPlan { nodes: 3, ..plan() }).await;
+    create_account(&world.servers[1]).await;
     let balancer = RoundRobin::over((0..3).map(|node| world.port(node)).collect()).await;
     run_script(&mut world, "write-kills.js", json!({ "url": balancer.url() })).await;
 }
