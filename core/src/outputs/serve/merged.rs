@@ -71,6 +71,9 @@ fn classify(mut words: TokenCursor<'_>, schema: &str) -> Option<MergedStatement>
     } else if words.accept(&["SHOW"]) {
         show(words, schema)
     } else if words.accept(&["SET"]) {
+        if words.begins(&["TRANSACTION"]) {
+            return Some(MergedStatement::Acknowledged);
+        }
         let goes_beyond_session = |assignment: TokenCursor<'_>| {
             assignment.begins(&[
                 "GLOBAL",
@@ -177,6 +180,7 @@ mod tests {
         let cases = [
             ("FLUSH TABLES WITH READ LOCK", Acknowledged),
             ("START TRANSACTION WITH CONSISTENT SNAPSHOT", Acknowledged),
+            ("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ", Acknowledged),
             ("SET SESSION lock_wait_timeout=10", Setting),
             ("SELECT @@session.transaction_read_only", Forwarded),
             ("SELECT SCHEMA_NAME FROM information_schema.schemata", Forwarded),
