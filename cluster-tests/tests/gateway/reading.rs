@@ -21,6 +21,7 @@ use crate::operator::run_script;
 on_both_flavours! {
     two_hundred_clients_equal_their_queries_while_eight_sessions_write
     no_client_gets_what_its_rule_hides
+    a_user_whose_name_differs_only_in_its_spelling_is_another_user
     ddl_and_changed_claims_reset_only_the_clients_of_their_table
     slow_killed_nodes_and_a_promoted_replica_reset_no_client
     slow_clients_drop_the_rows_that_the_database_has_lost
@@ -91,6 +92,29 @@ async fn two_hundred_clients_equal_their_queries_while_eight_sessions_write(flav
 
 async fn no_client_gets_what_its_rule_hides(flavour: Flavour) {
     GatewayWorld::start(flavour, TABLES, RULES).await.script("read-access.js", Value::Null).await;
+}
+
+async fn a_user_whose_name_differs_only_in_its_spelling_is_another_user(flavour: Flavour) {
+    let mut tables = "CREATE DATABASE shop COLLATE utf8mb4_general_ci; USE shop; CREATE TABLE numbered (id INT PRIMARY KEY); \
+                      CREATE TABLE bytes (id VARBINARY(20) PRIMARY KEY); \
+                      CREATE TABLE friend (id INT PRIMARY KEY, user_id VARCHAR(20), owner VARCHAR(20))"
+        .to_owned();
+    let exposed = |table: &str, columns: &[&str], rule: &str| {
+        format!(
+            "[apps.shop.tables.\"shop.{table}\"]\ncolumns = {columns:?}\nread = {rule:?}\nwrite = {rule:?}\n"
+        )
+    };
+    let mut config = exposed("numbered", &["id"], "id = $sub") + &exposed("bytes", &["id"], "id = $sub");
+    for (table, rule) in [
+        ("owned", "owner = $sub"),
+        ("others", "owner <> $sub"),
+        ("shared", "owner IN (SELECT owner FROM shop.friend WHERE user_id = $sub)"),
+        ("unblocked", "owner NOT IN (SELECT owner FROM shop.friend WHERE user_id = $sub)"),
+    ] {
+        tables += &format!("; CREATE TABLE {table} (id INT PRIMARY KEY, owner VARCHAR(20), KEY (owner))");
+        config += &exposed(table, &["id", "owner"], rule);
+    }
+    GatewayWorld::start(flavour, &tables, &config).await.script("read-identity.js", Value::Null).await;
 }
 
 async fn ddl_and_changed_claims_reset_only_the_clients_of_their_table(flavour: Flavour) {

@@ -11,7 +11,7 @@ use weft_core::outputs::gateway::layout::TableLayout;
 use weft_core::outputs::gateway::listeners::UNINDEXED_SHAPES_MAX;
 use weft_core::outputs::gateway::merge::RESPONSE_CHANGES_MAX;
 use weft_core::outputs::gateway::offset::{OffsetKey, ShapeOffset};
-use weft_core::outputs::gateway::shape::Shape;
+use weft_core::outputs::gateway::shape::{Shape, ShapeRequest};
 use weft_core::outputs::gateway::window::{ChangeWindow, WindowTransaction};
 
 use crate::fixture::{claims, item_table, layout, position, row, spec};
@@ -66,6 +66,29 @@ fn a_missing_or_mistyped_claim_is_forbidden_and_an_empty_list_matches_nothing() 
     let item = row(&layout, &["a", "1", "7"].map(str::to_owned));
     for (claimed, is_shown) in [(json!([]), false), (json!([8]), false), (json!([8, "7"]), true)] {
         assert_eq!(open(&layout, &lists(claimed), &[]).map(|shape| shape.contains(&item)), Ok(is_shown));
+    }
+}
+
+#[test]
+fn a_claim_grants_access_only_to_its_exact_text_and_takes_it_from_all_similar_ones() {
+    let user = claims(json!({ "sub": "ann", "names": ["ann"] }));
+    for (rule, expected) in [
+        ("name = $sub", "ann"),
+        ("name IN $names OR name IN ($sub, 'BOB')", "ann,bob"),
+        ("NOT name <> $sub", "ann"),
+        ("NOT name NOT IN $names", "ann"),
+        ("name <> $sub", "bob"),
+        ("NOT (name = $sub OR value = 2)", "bob"),
+        ("name NOT IN $names", "bob"),
+    ] {
+        let spec = spec(rule);
+        let layout = layout(&spec, &item_table());
+        let bound = spec.tables[0].read.bind(&layout.version, &user, &[]).expect(rule);
+        let shape =
+            Shape::new(layout.clone(), &ShapeRequest::default(), Arc::new(bound), Vec::new()).expect(rule);
+        let is_shown = |name: &&str| shape.contains(&row(&layout, &[(*name).to_owned(), "1".to_owned()]));
+        let shown: Vec<&str> = ["ann", "Ann", "änn", "ann ", "bob"].into_iter().filter(is_shown).collect();
+        assert_eq!(shown.join(","), expected, "{rule}");
     }
 }
 

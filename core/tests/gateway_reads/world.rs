@@ -186,7 +186,7 @@ impl World {
     }
 
     fn member_row(&self, list: u32) -> ShapeRow {
-        fixture::row(&self.layouts[1], &["Ann".to_owned(), list.to_string()])
+        fixture::row(&self.layouts[1], &["ann".to_owned(), list.to_string()])
     }
 
     fn layout(&mut self, node: usize, number: usize) -> Arc<TableLayout> {

@@ -42,7 +42,7 @@ pub fn run(data: &[u8]) {
 /// The SQL consists of a fixed set of words, whatever the text was.
 fn has_only_parameters(condition: &BoundCondition, table: &TableVersion) {
     const WORDS: &str =
-        "t `n` `d` `s` `b` `at` AND OR NOT IN NULL TRUE FALSE CAST CONCAT AS DECIMAL DATETIME UNHEX";
+        "t `n` `d` `s` `b` `at` AND OR NOT IN NULL TRUE FALSE CAST CONCAT AS BINARY DECIMAL DATETIME UNHEX";
     let sql = condition.sql(table);
     let mut words = sql
         .text

@@ -83,7 +83,7 @@ pub(super) fn column_of<'a>(table: &'a TableVersion, name: &str) -> Result<&'a C
 }
 
 /// Turns a text into a number if the column needs one.
-pub(super) fn typed(column: &Column, literal: Literal) -> Literal {
+fn typed(column: &Column, literal: Literal) -> Literal {
     match literal {
         Literal::Text(text) if takes_numbers(column) => match text.as_str() {
             "true" => Literal::Number("1".to_owned()),
@@ -94,9 +94,16 @@ pub(super) fn typed(column: &Column, literal: Literal) -> Literal {
     }
 }
 
-/// Returns `None` for NULL, and for a literal that does not fit the column.
+/// Returns `None` for NULL, and for a literal that does not fit the column. An exact text gives its collation key too.
 pub(super) fn comparand_of(column: &Column, literal: &Literal) -> Option<Comparand> {
-    comparand(column, literal, false, ConditionDialect::Gateway).ok().flatten()
+    match literal {
+        Literal::Exact(text) => comparand_of(column, &Literal::Text(text.clone())),
+        _ => comparand(column, literal, false, ConditionDialect::Gateway).ok().flatten(),
+    }
+}
+
+fn exact_text(literal: &Literal) -> Option<&str> {
+    if let Literal::Exact(text) = literal { Some(text) } else { None }
 }
 
 fn sort_lists(expr: &mut Expr) {
@@ -137,12 +144,26 @@ impl SqlCondition {
             }
             Expr::In(name, list) => {
                 let column = column(name);
-                self.join(list.chunks(SQL_LIST_VALUES_MAX), " OR ", "FALSE", |sql, part| {
-                    sql.text += &format!("t.{} IN (", quote(&column.name));
-                    sql.join(part, ",", "", |sql, literal| sql.value(column, literal));
-                    sql.text.push(')');
-                });
+                let kinds =
+                    list.chunk_by(|one, next| exact_text(one).is_some() == exact_text(next).is_some());
+                let parts = kinds.flat_map(|kind| kind.chunks(SQL_LIST_VALUES_MAX));
+                self.join(parts, " OR ", "FALSE", |sql, part| sql.list(column, part));
             }
+        }
+        self.text.push(')');
+    }
+
+    /// Either all of the literals are exact texts, or none is. The first comparison lets the server use an index.
+    fn list(&mut self, column: &Column, literals: &[Literal]) {
+        let name = quote(&column.name);
+        self.text += &format!("t.{name} IN (");
+        self.join(literals, ",", "", |sql, literal| sql.value(column, literal));
+        if literals.first().and_then(exact_text).is_some() {
+            self.text += &format!(") AND CAST(t.{name} AS BINARY) IN (");
+            self.join(literals.iter().filter_map(exact_text), ",", "", |sql, text| {
+                sql.text.push_str("UNHEX(?)");
+                sql.parameters.push(SqlParameter::Text(hex::encode(text)));
+            });
         }
         self.text.push(')');
     }
@@ -169,7 +190,7 @@ impl SqlCondition {
     /// The casts keep the server from rounding a parameter to the type of its column.
     fn value(&mut self, column: &Column, literal: &Literal) {
         let written = match literal {
-            Literal::Number(text) | Literal::Text(text) => text.as_str(),
+            Literal::Number(text) | Literal::Text(text) | Literal::Exact(text) => text.as_str(),
             Literal::Null => "",
         };
         let text = || SqlParameter::Text(written.to_owned());
@@ -187,7 +208,7 @@ impl SqlCondition {
             },
             Some(Comparand::Number(_)) => decimal(),
             Some(Comparand::Double(number)) => ("CAST(? AS DOUBLE)".to_owned(), SqlParameter::Double(number)),
-            Some(Comparand::Weights(_)) => plain(text()),
+            Some(Comparand::Weights(_) | Comparand::Spelling(_)) => plain(text()),
             Some(Comparand::Bytes(bytes)) => {
                 match address::text(column.column_type.as_deref().unwrap_or_default(), &bytes) {
                     Some(address) => plain(SqlParameter::Text(address)),

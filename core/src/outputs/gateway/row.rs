@@ -6,7 +6,7 @@ use compact_str::CompactString;
 use smallvec::SmallVec;
 
 use super::layout::TableLayout;
-use super::value::{RowHash, row_hash, write_text};
+use super::value::{ShapeRowHash, row_hash, write_text};
 use crate::capture::binlog::image::{ValueRanges, Values};
 use crate::capture::binlog::value::Value;
 use crate::common::byte_cursor::Malformed;
@@ -28,7 +28,7 @@ struct RowTexts {
     joined: Box<str>,
     /// Where each column's text starts and ends, or `None` for NULL.
     spans: Box<[Option<(u32, u32)>]>,
-    hash: RowHash,
+    hash: ShapeRowHash,
 }
 
 impl ShapeRow {
@@ -107,7 +107,7 @@ impl ShapeRow {
         Some(&texts.joined[start as usize..end as usize])
     }
 
-    pub fn hash(&self) -> RowHash {
+    pub fn hash(&self) -> ShapeRowHash {
         self.texts().hash
     }
 

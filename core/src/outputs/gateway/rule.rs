@@ -1,12 +1,18 @@
 //! The rules that say which rows a client may read or write, and how its claims are filled into them.
+//!
+//! A collation may consider the names of two users equal. So a claim or a membership value grants access only to text with
+//! exactly its characters. Where a match takes access away, as with `<>` and `NOT`, the collation decides.
 
 use serde_json::Value;
 
 use super::claims::{Claims, RENEWED_CLAIMS};
-use super::condition::{BoundCondition, column_of, comparand_of, typed};
+use super::condition::{BoundCondition, column_of, comparand_of};
 use super::error::GatewayError;
+use crate::capture::binlog::bytes_form::BytesForm;
 use crate::common::catalog::{Column, TableVersion, is_same_column};
+use crate::common::charset::BINARY;
 use crate::common::tables::TableName;
+use crate::transport::filter::transform::compare::takes_numbers;
 use crate::transport::filter::transform::condition::ConditionError;
 use crate::transport::filter::transform::parse::{
     ComparisonOperator, ConditionDialect, Expr, Literal, Operand, ParseError, Subquery, parse,
@@ -88,7 +94,7 @@ impl AccessRule {
         members: &[MemberValues],
     ) -> Result<BoundCondition, GatewayError> {
         self.require_token(claims)?;
-        bind(self.0.as_ref().unwrap_or(&Expr::All(Vec::new())), table, claims, members)
+        bind(self.0.as_ref().unwrap_or(&Expr::All(Vec::new())), table, claims, members, false)
     }
 
     /// # Errors
@@ -107,7 +113,7 @@ pub fn bind_subquery(
     table: &TableVersion,
     claims: &Claims,
 ) -> Result<BoundCondition, GatewayError> {
-    bind(&subquery.condition, table, claims, &[])
+    bind(&subquery.condition, table, claims, &[], subquery.is_negated)
 }
 
 fn renewed_claim(expr: &Expr<Operand>) -> Option<&'static str> {
@@ -162,6 +168,7 @@ fn bind(
     table: &TableVersion,
     claims: &Claims,
     members: &[MemberValues],
+    is_negated: bool,
 ) -> Result<BoundCondition, GatewayError> {
     // The cause could name a hidden column.
     let unfit = || GatewayError::Unavailable(format!("a rule does not fit the table {}", table.name));
@@ -182,17 +189,55 @@ fn bind(
             Operand::Subquery(_) => {
                 let values = members.next().ok_or_else(unfit)?;
                 require_few(values.len())?;
-                Ok(values.iter().map(|value| value.clone().map_or(Literal::Null, Literal::Text)).collect())
+                let literal = |text: String| identifying(column, text);
+                Ok(values.iter().map(|value| value.clone().map_or(Literal::Null, literal)).collect())
             }
         }
     })?;
-    BoundCondition::new(literals, table).map_err(|_| unfit())
+    BoundCondition::new(strictest(literals, is_negated), table).map_err(|_| unfit())
+}
+
+fn identifying(column: &Column, text: String) -> Literal {
+    if column.text_collation().is_some() { Literal::Exact(text) } else { Literal::Text(text) }
+}
+
+/// Keeps exact texts only where a match grants access, and there puts them into lists.
+fn strictest(expr: Expr, is_negated: bool) -> Expr {
+    let each = |list: Vec<Expr>| list.into_iter().map(|one| strictest(one, is_negated)).collect();
+    let collated = |literal| if let Literal::Exact(text) = literal { Literal::Text(text) } else { literal };
+    match expr {
+        Expr::All(list) => Expr::All(each(list)),
+        Expr::Any(list) => Expr::Any(each(list)),
+        Expr::Not(inner) => Expr::Not(Box::new(strictest(*inner, !is_negated))),
+        Expr::Compare(name, ComparisonOperator::Equal, exact @ Literal::Exact(_)) if !is_negated => {
+            Expr::In(name, vec![exact])
+        }
+        Expr::Compare(name, ComparisonOperator::NotEqual, exact @ Literal::Exact(_)) if is_negated => {
+            Expr::Not(Box::new(Expr::In(name, vec![exact])))
+        }
+        Expr::Compare(name, sign, literal) => Expr::Compare(name, sign, collated(literal)),
+        Expr::In(name, list) if is_negated => Expr::In(name, list.into_iter().map(collated).collect()),
+        Expr::In(..) | Expr::IsNull(_) => expr,
+    }
 }
 
 /// Returns `None` if the value does not fit the column.
 fn claim_value(column: &Column, value: &Value) -> Option<Literal> {
     let literal = match value {
-        Value::String(text) => typed(column, Literal::Text(text.clone())),
+        // A user could otherwise choose a name that is another spelling of somebody's id, such as `042` or `0x616E6E`.
+        Value::String(text) if takes_numbers(column) => Literal::Number(
+            text.parse::<i128>().ok().map(|number| number.to_string()).filter(|own| own == text)?,
+        ),
+        Value::String(text)
+            if BytesForm::of(column) == BytesForm::Binary(0) && column.collation == BINARY =>
+        {
+            Literal::Text(format!("0x{}", hex::encode(text)))
+        }
+        Value::String(text) if matches!(BytesForm::of(column), BytesForm::Binary(1..)) => {
+            let digits = text.strip_prefix("0x").filter(|digits| hex::decode(digits).is_ok())?;
+            Literal::Text(format!("0x{digits}"))
+        }
+        Value::String(text) => identifying(column, text.clone()),
         Value::Number(number) => Literal::number(&number.to_string())?,
         Value::Bool(flag) => Literal::Number(u8::from(*flag).to_string()),
         Value::Null | Value::Array(_) | Value::Object(_) => return None,

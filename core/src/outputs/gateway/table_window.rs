@@ -19,7 +19,7 @@ const CANDIDATES_MAX: usize = 20 * RESPONSE_CHANGES_MAX;
 /// Changes are numbered from 1 in the order of their commits. The index has only the newest change of each key, and each
 /// change links to the previous one of that key. Filing and evicting a change therefore allocate nothing.
 #[derive(Debug)]
-pub(super) struct TableWindow {
+pub(super) struct RecentChanges {
     /// The table's definition at all positions from the floor on, if it is known.
     pub layout: Option<Arc<TableLayout>>,
     /// The signature of the layout and of all changes.
@@ -49,10 +49,10 @@ pub(super) fn change_bytes(change: &WindowChange) -> usize {
     size_of::<FiledChange>() + 32 + rows
 }
 
-impl TableWindow {
-    pub fn new(floor: Scn, floor_reason: ResetReason, generation: u64) -> TableWindow {
+impl RecentChanges {
+    pub fn new(floor: Scn, floor_reason: ResetReason, generation: u64) -> RecentChanges {
         let (changes, newest) = (VecDeque::new(), HashMap::new());
-        TableWindow {
+        RecentChanges {
             layout: None,
             signature: None,
             generation,
@@ -67,7 +67,7 @@ impl TableWindow {
 
     /// Forgets the layout and all changes.
     pub fn reset(&mut self, floor: Scn, reason: ResetReason) {
-        *self = TableWindow::new(floor, reason, self.generation + 1);
+        *self = RecentChanges::new(floor, reason, self.generation + 1);
     }
 
     pub fn push(&mut self, change: WindowChange, keys: &IndexKeys) {

@@ -85,20 +85,20 @@ pub fn text_of_selected(column: &Column, is_key: bool, selected: &[u8]) -> Optio
 
 /// A digest of a row's exposed columns, for compare-and-set. It is printed as 16 hexadecimal digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RowHash(pub u64);
+pub struct ShapeRowHash(pub u64);
 
-impl fmt::Display for RowHash {
+impl fmt::Display for ShapeRowHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:016x}", self.0)
     }
 }
 
 /// Hashes the texts of the exposed columns, in their configured order.
-pub fn row_hash<'a>(texts: impl Iterator<Item = Option<&'a str>>) -> RowHash {
+pub fn row_hash<'a>(texts: impl Iterator<Item = Option<&'a str>>) -> ShapeRowHash {
     let mut hasher = Xxh3Default::new();
     for text in texts {
         hasher.update(&text.map_or(u32::MAX, |text| text.len() as u32).to_le_bytes());
         hasher.update(text.unwrap_or_default().as_bytes());
     }
-    RowHash(hasher.digest())
+    ShapeRowHash(hasher.digest())
 }

@@ -13,7 +13,7 @@ use super::listeners::{Listeners, SubscriberId, Topic};
 use super::merge::{Candidates, WindowChange};
 use super::row::ShapeRow;
 use super::shape::Shape;
-use super::table_window::{TableWindow, change_bytes};
+use super::table_window::{RecentChanges, change_bytes};
 use crate::common::gtid::Gtid;
 use crate::common::scn::Scn;
 use crate::outputs::feed::position::FeedPosition;
@@ -91,7 +91,7 @@ impl WindowTransaction {
 pub struct ChangeWindow<W> {
     position: FeedPosition,
     /// By table number.
-    tables: Vec<TableWindow>,
+    tables: Vec<RecentChanges>,
     recent: VecDeque<(Scn, Gtid)>,
     bytes_max: usize,
     listeners: Listeners<W>,
@@ -100,7 +100,7 @@ pub struct ChangeWindow<W> {
 impl<W: Clone> ChangeWindow<W> {
     /// An empty window for this number of tables, which starts after `position`.
     pub fn new(tables: usize, bytes_max: usize, position: FeedPosition) -> ChangeWindow<W> {
-        let tables = (0..tables).map(|_| TableWindow::new(position.scn, ResetReason::History, 0)).collect();
+        let tables = (0..tables).map(|_| RecentChanges::new(position.scn, ResetReason::History, 0)).collect();
         ChangeWindow { position, tables, recent: VecDeque::new(), bytes_max, listeners: Listeners::new() }
     }
 

@@ -50,6 +50,8 @@ pub(crate) enum Comparand {
     Double(f64),
     /// The collation key of a string in the column's collation.
     Weights(Vec<u8>),
+    /// The characters of a [`Literal::Exact`], which have the same bytes in the column's character set.
+    Spelling(Vec<u8>),
     Bytes(Vec<u8>),
     /// Year, month, day, hour, minute, second, microsecond.
     Moment([u32; 7]),
@@ -112,7 +114,7 @@ impl Comparand {
             _ => Err(NotComparable::NumberWanted),
         };
         let text = || match literal {
-            Literal::Text(text) => Ok(text.as_str()),
+            Literal::Text(text) | Literal::Exact(text) => Ok(text.as_str()),
             _ => Err(NotComparable::TextWanted),
         };
         let kind = ComparisonKind::of(column, dialect)?;
@@ -132,7 +134,10 @@ impl Comparand {
                 text()?;
                 return Err(NotComparable::TextIsNotOrdered);
             }
-            ComparisonKind::Text => Comparand::Weights(weights(column.collation, text()?)?),
+            ComparisonKind::Text => match (weights(column.collation, text()?)?, literal) {
+                (_, Literal::Exact(text)) => Comparand::Spelling(text.as_bytes().to_vec()),
+                (weights, _) => Comparand::Weights(weights),
+            },
             ComparisonKind::Bytes => {
                 let text = text()?;
                 // The gateway sends binary values in this form.
@@ -187,6 +192,11 @@ impl Comparand {
         })
     }
 
+    /// Whether this is a [`Comparand::Spelling`] of the value.
+    pub fn spells(&self, column: &Column, value: &Value<'_>) -> bool {
+        matches!(self, Comparand::Spelling(bytes) if text_of(column, value) == Some(bytes.as_slice()))
+    }
+
     /// A hash that is the same for equal comparands.
     pub fn digest(&self, seed: u64) -> u64 {
         let hash = |bytes: &[u8]| xxh3_64_with_seed(bytes, seed);
@@ -195,7 +205,7 @@ impl Comparand {
             Comparand::Number(number) => hash(format!("{}.{}", number.whole, number.decimals).as_bytes()),
             // The addition turns -0 into 0.
             Comparand::Double(number) => hash(&(number + 0.0).to_le_bytes()),
-            Comparand::Weights(bytes) | Comparand::Bytes(bytes) => hash(bytes),
+            Comparand::Weights(bytes) | Comparand::Spelling(bytes) | Comparand::Bytes(bytes) => hash(bytes),
             Comparand::Moment(fields) => hash(fields.map(u32::to_le_bytes).as_flattened()),
             Comparand::Span(span) => hash(&span.to_le_bytes()),
         }
@@ -219,6 +229,7 @@ impl Comparand {
             Comparand::Weights(weights) => text_of(column, value)
                 .and_then(|text| collation::collation_key(column.collation, text))
                 .map(|value| value.cmp(weights)),
+            Comparand::Spelling(bytes) => text_of(column, value).map(|text| text.cmp(bytes.as_slice())),
             Comparand::Bytes(bytes) => bytes_of(column, value).map(|value| value.as_slice().cmp(bytes)),
             Comparand::Moment(moment) => moment_of(value).map(|value| value.cmp(moment)),
             Comparand::Span(span) => span_of(value).map(|value| value.cmp(span)),

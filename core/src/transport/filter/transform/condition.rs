@@ -141,6 +141,7 @@ fn truth(node: &Node, columns: &[Column], row: &[Value<'_>]) -> Result<Option<bo
         Node::In(_, nulls, list) if list.is_empty() => (!nulls).then_some(false),
         Node::In(at, nulls, list) => match value(row, *at)? {
             Value::Null => None,
+            value if list.iter().any(|comparand| comparand.spells(&columns[*at], value)) => Some(true),
             value => {
                 let unreadable = Malformed::Short { what: "value of a column in a condition" };
                 let is_listed = list.contains(&Comparand::of_value(&columns[*at], value).ok_or(unreadable)?);

@@ -60,6 +60,8 @@ pub struct Subquery {
     pub table: TableName,
     pub column: String,
     pub condition: Expr<Operand>,
+    /// An odd number of `NOT`s apply to it, so its rows take access away.
+    pub is_negated: bool,
 }
 
 impl Expr {
@@ -86,7 +88,7 @@ pub fn parse(text: &str, dialect: ConditionDialect) -> Result<Expr<Operand>, Par
     }
     let (tokens, end) = (tokens(text, dialect)?, text.chars().count() + 1);
     let allows_subquery = dialect == ConditionDialect::Gateway;
-    let mut parser = Parser { tokens, next: 0, end, depth: 0, allows_subquery };
+    let mut parser = Parser { tokens, next: 0, end, depth: 0, allows_subquery, is_negated: false };
     let expr = parser.any()?;
     match parser.peek() {
         None => Ok(expr),
@@ -102,7 +104,7 @@ impl<V> Expr<V> {
     /// The first error of `replace`.
     pub fn substitute<W, E>(
         &self,
-        replace: &mut dyn FnMut(&str, &V) -> Result<Vec<W>, E>,
+        replace: &mut impl FnMut(&str, &V) -> Result<Vec<W>, E>,
     ) -> Result<Expr<W>, E> {
         Ok(match self {
             Expr::All(list) => {
@@ -156,6 +158,7 @@ struct Parser {
     end: usize,
     depth: usize,
     allows_subquery: bool,
+    is_negated: bool,
 }
 
 impl Parser {
@@ -204,7 +207,10 @@ impl Parser {
             return Err(self.wrong(&format!("it is nested more than {DEPTH_MAX} levels deep")));
         }
         let expr = if self.take_word("NOT") {
-            Expr::Not(Box::new(self.not()?))
+            self.is_negated ^= true;
+            let inner = self.not()?;
+            self.is_negated ^= true;
+            Expr::Not(Box::new(inner))
         } else if self.peek() == Some(&ConditionToken::Open) {
             self.next += 1;
             let inner = self.any()?;
@@ -231,7 +237,7 @@ impl Parser {
         }
         let not = self.take_word("NOT");
         if self.take_word("IN") {
-            return Ok(negated(not, Expr::In(column, self.list()?)));
+            return Ok(negated(not, Expr::In(column, self.list(not)?)));
         }
         if not {
             return Err(self.wrong("IN is missing"));
@@ -278,7 +284,7 @@ impl Parser {
     }
 
     /// Reads what follows `SELECT`, including the closing parenthesis.
-    fn subquery(&mut self) -> Result<Subquery, ParseError> {
+    fn subquery(&mut self, is_negated: bool) -> Result<Subquery, ParseError> {
         let column = self.column()?;
         self.expect_word("FROM")?;
         let schema = self.column()?;
@@ -289,17 +295,17 @@ impl Parser {
         let condition = self.any()?;
         self.allows_subquery = true;
         self.expect(&ConditionToken::Close)?;
-        Ok(Subquery { table, column, condition })
+        Ok(Subquery { table, column, condition, is_negated })
     }
 
-    fn list(&mut self) -> Result<Vec<Operand>, ParseError> {
+    fn list(&mut self, not: bool) -> Result<Vec<Operand>, ParseError> {
         if let Some(ConditionToken::Variable(path)) = self.peek().cloned() {
             self.next += 1;
             return Ok(vec![Operand::List(path)]);
         }
         self.expect(&ConditionToken::Open)?;
         if self.allows_subquery && self.take_word("SELECT") {
-            return Ok(vec![Operand::Subquery(Box::new(self.subquery()?))]);
+            return Ok(vec![Operand::Subquery(Box::new(self.subquery(self.is_negated != not)?))]);
         }
         let mut list = vec![self.literal()?];
         while self.peek() == Some(&ConditionToken::Comma) {

@@ -85,7 +85,8 @@ fn only_the_gateway_has_variables_booleans_and_subqueries() {
     );
     let text = "a IN (SELECT b FROM d.t WHERE c = $sub)";
     let condition = is("c", Operand::Variable(path(&["sub"])));
-    let subquery = Subquery { table: TableName::new("d", "t"), column: "b".into(), condition };
+    let subquery =
+        Subquery { table: TableName::new("d", "t"), column: "b".into(), condition, is_negated: false };
     assert_eq!(gateway(text), Ok(Expr::In("a".into(), vec![Operand::Subquery(Box::new(subquery))])));
     for refused in [text, "a = $1", "a = TRUE", "a IN $b"] {
         assert!(Expr::parse(refused).is_err(), "{refused}");

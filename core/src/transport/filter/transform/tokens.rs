@@ -37,6 +37,9 @@ pub enum Literal {
     /// As written: an optional minus, digits, and perhaps a point with digits behind it.
     Number(String),
     Text(String),
+    /// A text that equals only the same characters, whatever the collation. The gateway makes these of claims, and only
+    /// for the list of an `IN`.
+    Exact(String),
     Null,
 }
 
@@ -97,7 +100,7 @@ impl ConditionToken {
             ConditionToken::Word(word) => word.clone(),
             ConditionToken::Name(name) => format!("`{name}`"),
             ConditionToken::Literal(Literal::Number(number)) => number.clone(),
-            ConditionToken::Literal(Literal::Text(text)) => format!("'{text}'"),
+            ConditionToken::Literal(Literal::Text(text) | Literal::Exact(text)) => format!("'{text}'"),
             ConditionToken::Literal(Literal::Null) => "NULL".to_owned(),
             ConditionToken::Sign(sign) => sign.text().to_owned(),
             ConditionToken::Open => "(".to_owned(),
