@@ -154,6 +154,20 @@ async fn many_small_writes_share_messages_and_survive_reordering() {
     assert!(broker.sent().0 as f64 / began.elapsed().as_secs_f64() < 500.0, "{:?}", broker.sent());
 }
 
+/// A message of about a hundred bytes takes 50 ms on this line, as a request does on a slow server.
+#[tokio::test(start_paused = true)]
+async fn small_writes_build_up_no_queue_in_a_slow_broker() {
+    let (broker, a, _b) = pair(1, BrokerFaults::delay(SECOND / 50));
+    let mut stream = a.link.open("b").await.expect("a stream");
+    broker.set_faults(BrokerFaults { bytes_per_second: Some(2_000), ..BrokerFaults::delay(SECOND / 50) });
+    let began = Instant::now();
+    while began.elapsed() < 30 * SECOND {
+        stream.write_all(&[7; 40]).await.expect("it is written");
+    }
+    let took = a.ask(b"status").await.expect("a reply");
+    assert!(took < 2 * SECOND, "{took:?}");
+}
+
 #[tokio::test(start_paused = true)]
 async fn replayed_messages_repeat_no_request_and_disturb_no_connection() {
     let (broker, a, b) = pair(1, BrokerFaults::STANDARD);

@@ -61,7 +61,7 @@ impl Acceptor {
     async fn authenticate(self: Arc<Self>, connecting: Connecting) -> Option<Connection> {
         let proving = async {
             let connection = connecting.await.ok()?;
-            let first = BrokerStream::new(connection.accept_bi().await.ok()?);
+            let first = BrokerStream::new(&connection, connection.accept_bi().await.ok()?);
             let is_proven = self.security.verify(first, binding(&connection)).await;
             is_proven.then_some(connection)
         };
@@ -77,7 +77,10 @@ impl Acceptor {
             let mut streams: JoinSet<()> = JoinSet::new();
             while let Ok(stream) = connection.accept_bi().await {
                 while streams.try_join_next().is_some() {}
-                task::spawn_in(&mut streams, (self.serve)(BrokerStream::new(stream), self.delay_max));
+                task::spawn_in(
+                    &mut streams,
+                    (self.serve)(BrokerStream::new(&connection, stream), self.delay_max),
+                );
             }
             // A request that has arrived is carried out to its end, as it is when a TCP connection breaks.
             while streams.join_next().await.is_some() {}

@@ -143,7 +143,8 @@ impl Dialer {
         let opening = async {
             let connection = connecting.await.map_err(|cause| self.failure(node, &cause))?;
             let first = connection.open_bi().await.map_err(|cause| self.failure(node, &cause))?;
-            match self.security.prove(BrokerStream::new(first), binding(&connection), node).await {
+            match self.security.prove(BrokerStream::new(&connection, first), binding(&connection), node).await
+            {
                 Ok(()) => Ok(connection),
                 // The other node checks this node's certificate only after the handshake has ended here.
                 Err(error @ PeerError::Unreachable(_)) => {

@@ -164,7 +164,7 @@ impl BrokerLink {
     pub async fn open(&self, node: &str) -> Result<BrokerStream, PeerError> {
         let connection = self.dialer.connection(node).await?;
         let opened = connection.open_bi().await.map_err(|cause| self.dialer.failure(node, &cause))?;
-        Ok(BrokerStream::new(opened))
+        Ok(BrokerStream::new(&connection, opened))
     }
 
     /// Closes all connections, so that the other nodes need not wait for a timeout.

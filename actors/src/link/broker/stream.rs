@@ -5,27 +5,49 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use quinn::{RecvStream, SendStream};
+use quinn::{Connection, RecvStream, SendStream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep_until};
 use weft_core::transport::link::broker::message::DATAGRAM_BYTES_MAX;
 
-/// The shortest time between two writes that do not fill a datagram. A writer that waits collects more to write. Many
-/// small packets would each cost a message, and QUIC gives up on a stream that reordering leaves with 1,024 gaps.
-const SMALL_WRITE_EVERY: Duration = Duration::from_millis(5);
+/// Writes that do not fill a datagram are spaced out, and a writer that waits collects more to write. Each small packet
+/// costs a message, and the window counts only bytes, so a slow broker would build up a long queue of them. QUIC also
+/// gives up on a stream that reordering leaves with 1,024 gaps.
+const SMALL_WRITES_PER_ROUND_TRIP: u32 = 8;
+const PAUSE_MIN: Duration = Duration::from_millis(5);
+const PAUSE_MAX: Duration = Duration::from_millis(500);
+/// After a quiet time, so many more small writes need not wait, such as a request after its hello.
+const BURST: u32 = 2;
 
 /// A reliable, encrypted stream to another node. Dropping it closes it, after what was written has been delivered.
 pub struct BrokerStream {
+    connection: Connection,
     send: SendStream,
     receive: RecvStream,
+    /// When the pauses of all small writes so far will have passed.
+    paid_until: Instant,
     small_write_due: Instant,
     pause: Pin<Box<Sleep>>,
 }
 
 impl BrokerStream {
-    pub(super) fn new((send, receive): (SendStream, RecvStream)) -> BrokerStream {
+    pub(super) fn new(connection: &Connection, (send, receive): (SendStream, RecvStream)) -> BrokerStream {
+        let (now, connection) = (Instant::now(), connection.clone());
+        BrokerStream {
+            connection,
+            send,
+            receive,
+            paid_until: now,
+            small_write_due: now,
+            pause: Box::pin(sleep_until(now)),
+        }
+    }
+
+    fn count_small_write(&mut self) {
+        let pause = (self.connection.rtt() / SMALL_WRITES_PER_ROUND_TRIP).clamp(PAUSE_MIN, PAUSE_MAX);
         let now = Instant::now();
-        BrokerStream { send, receive, small_write_due: now, pause: Box::pin(sleep_until(now)) }
+        self.paid_until = self.paid_until.max(now) + pause;
+        self.small_write_due = now + (self.paid_until - now).saturating_sub(BURST * pause);
     }
 }
 
@@ -49,7 +71,7 @@ impl AsyncWrite for BrokerStream {
         }
         let written = ready!(AsyncWrite::poll_write(Pin::new(&mut stream.send), cx, bytes));
         if is_small {
-            stream.small_write_due = Instant::now() + SMALL_WRITE_EVERY;
+            stream.count_small_write();
         }
         Poll::Ready(written)
     }
