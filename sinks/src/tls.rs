@@ -3,10 +3,11 @@
 use std::sync::{Arc, LazyLock};
 
 use rustls::client::WantsClientCert;
-use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
 use rustls::{
     CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, RootCertStore, SignatureScheme,
 };
@@ -67,7 +68,7 @@ pub(crate) fn trusting(private: RootCertStore) -> ConfigBuilder<ClientConfig, Wa
 
 /// Also accepts a server that shows one of the private certificates itself. A certificate from `openssl req -x509` is
 /// marked as an authority and names no host, so the usual rules refuse it. The handshake proves that the server has the
-/// authority's key, with which it could issue itself any certificate.
+/// authority's key, with which it could issue itself any certificate. If the certificate does name hosts, one must match.
 #[derive(Debug)]
 struct SinkVerifier {
     by_chain: Arc<WebPkiServerVerifier>,
@@ -96,9 +97,15 @@ impl ServerCertVerifier for SinkVerifier {
             // The dates are checked first, so an expired certificate has another error. `Other` is that of an authority.
             Err(rustls::Error::InvalidCertificate(
                 Other(_) | NotValidForName | NotValidForNameContext { .. },
-            )) if self.is_private(certificate) => Ok(ServerCertVerified::assertion()),
-            outcome => outcome,
+            )) if self.is_private(certificate) => {}
+            outcome => return outcome,
         }
+        match verify_server_name(&ParsedCertificate::try_from(certificate)?, name) {
+            Err(rustls::Error::InvalidCertificate(NotValidForNameContext { presented, .. }))
+                if presented.is_empty() => {}
+            outcome => outcome?,
+        }
+        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
