@@ -3,6 +3,7 @@
 //! Sources: the "Schema Registry API Reference" and the "Wire format" in Confluent's documentation.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -70,6 +71,12 @@ impl SchemaRegistry {
                 ids.push(None);
                 continue;
             };
+            // Most messages are of the same table as the one before.
+            let previous = index.checked_sub(1).and_then(|previous| messages[previous].schemas.as_ref());
+            if previous.is_some_and(|previous| Arc::ptr_eq(previous, schemas)) {
+                ids.push(ids[index - 1]);
+                continue;
+            }
             let key = match &schemas.key {
                 Some(key) => self.id_of(key, index).await?,
                 None => 0,
