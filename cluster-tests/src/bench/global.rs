@@ -89,6 +89,8 @@ struct ShardRace {
     native: MultiSource,
     load: ShardLoad,
     homes: AccountHomes,
+    /// The size of sysbench's tables, in percent.
+    percent: u64,
     rounds: u64,
 }
 
@@ -120,7 +122,7 @@ impl ShardRace {
                 .open(server, ACCOUNTS_TABLE, (0..ACCOUNTS_EACH).map(move |number| 3 * number + shard))
                 .await;
             if load == ShardLoad::Sysbench {
-                run_sysbench(server, &["prepare"]).await;
+                run_sysbench(server, bench.percent, &["prepare"]).await;
             }
         }
         let native = MultiSource::start(options(60), &shards.servers).await;
@@ -128,7 +130,8 @@ impl ShardRace {
             native.discard_rows(&tables_of(load)).await;
         }
         shards.nodes.start_all().await;
-        let mut race = ShardRace { shards, warehouse, native, load, homes, rounds: 0 };
+        let mut race =
+            ShardRace { shards, warehouse, native, load, homes, percent: bench.percent, rounds: 0 };
         race.finish_weft().await;
         race
     }
@@ -198,7 +201,7 @@ impl ShardRace {
                 let each = (SYSBENCH_TRANSACTIONS * percent / 300).max(1);
                 let events = format!("--events={each}");
                 let run = ["--time=0", "--threads=2", &events, "run"];
-                join_all(servers.map(|(_, server)| run_sysbench(server, &run))).await;
+                join_all(servers.map(|(_, server)| run_sysbench(server, self.percent, &run))).await;
                 3 * each * 4
             }
             ShardLoad::Transfers => {
@@ -249,7 +252,8 @@ fn tables_of(load: ShardLoad) -> Vec<String> {
 }
 
 /// Each shard has a schema of its own, because sysbench uses the same keys everywhere.
-async fn run_sysbench(server: &Server, arguments: &[&str]) {
+async fn run_sysbench(server: &Server, percent: u64, arguments: &[&str]) {
+    let size = format!("--table-size={}", 500 * percent);
     let schema = format!("--mysql-db=bench{}", server.server_id());
-    sysbench(server, &[&[schema.as_str(), "--tables=2", "--table-size=50000"], arguments].concat()).await;
+    sysbench(server, &[&[schema.as_str(), "--tables=2", size.as_str()], arguments].concat()).await;
 }

@@ -65,6 +65,7 @@ pub async fn measure(flavour: Flavour, percent: u64, rounds: u32) -> Vec<Figure>
         shards.set_members(&[0, 1, 2, 3], &[]).await.expect("the shard joins");
         shards.sync().await;
         all[3].push(traffic.finish().await.1);
+        eprintln!("  delays in ms and pauses in s so far: {all:.2?}");
         shards.set_members(&[0, 1, 2], &[]).await.expect("the shard leaves");
     }
     let targets = [
