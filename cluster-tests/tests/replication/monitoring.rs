@@ -25,6 +25,14 @@ const APP_TABLE: &str =
 /// A global binlog with one member has all the metrics of one with many.
 const GLOBAL: &str = "[sites.sh.instances.all]\nbinlog = {}\nglobal = { members = ['sh.main'], tables = ['shop.*'], server_id = 7700 }\n";
 
+/// A second channel with a cascading foreign key and a home map, which each have an alert.
+const FAMILY: &str = "[channels.family]\nbetween = ['sh.main', 'bj.main']\ntables = ['family.*']\n\
+    [homes.parents]\nchannel = 'family'\ntables = { 'family.parent' = 'id' }\nby = 'modulo'\nbuckets = 2\n\
+    initial = { sh = '0-0', bj = '1-1' }\n";
+const TABLES: &str = "CREATE DATABASE shop; USE shop; CREATE TABLE t (id INT PRIMARY KEY, site INT); CREATE TABLE u LIKE t; \
+    CREATE DATABASE family; USE family; CREATE TABLE parent (id INT PRIMARY KEY); \
+    CREATE TABLE child (id INT PRIMARY KEY, parent INT, FOREIGN KEY (parent) REFERENCES parent (id) ON DELETE CASCADE)";
+
 /// A Prometheus with the project's scrape configuration and alert rules, over the nodes of a test.
 struct Prometheus {
     port: Port,
@@ -131,9 +139,8 @@ async fn every_panel_has_an_answer_and_sites_that_differ_wake_somebody() {
     let asking = format!(
         "{BOTH_WAYS}conflict = \"webhook\"\nwebhook = {{ url = \"http://127.0.0.1:9/\" }}\nverify = {{ every = '20s', load = '50%' }}\n"
     );
-    let tables = "CREATE DATABASE shop; USE shop; CREATE TABLE t (id INT PRIMARY KEY, site INT); CREATE TABLE u LIKE t";
-    let mut world = GatewayPlan { sites: 2, ..GatewayPlan::new(tables, APP_TABLE) }.prepare().await;
-    world.edit_config(|text| text.replace(BOTH_WAYS, &format!("{asking}{FEED}{GLOBAL}")));
+    let mut world = GatewayPlan { sites: 2, ..GatewayPlan::new(TABLES, APP_TABLE) }.prepare().await;
+    world.edit_config(|text| text.replace(BOTH_WAYS, &format!("{asking}{FAMILY}{FEED}{GLOBAL}")));
     world.start_nodes().await;
     let pair =
         Pair { sh: world.servers.remove(0), bj: world.servers.remove(0), deployment: world.deployment };
