@@ -103,7 +103,7 @@ async fn statements_run_in_a_session_of_the_clients_own_with_its_rights_also_for
     site.nodes.start(0);
     wait_until(PATIENCE, "a dump is served", async || dump_as(flavour, port, &repl)).await;
     assert!(dump_as(flavour, port, &["--user=app"]).is_err_and(|said| said.contains("database is down")));
-    assert_eq!(RawClient::connect(port).query("SELECT 1"), Err(1053));
+    assert_eq!(RawClient::connect(port).query("SELECT 1"), Err(1105));
     server.restart().await;
     server.execute("DROP USER repl@'%'").await;
     assert_eq!(refusal(port, "repl", "secret").await, Some(1045));
