@@ -1,6 +1,9 @@
 // Runs weft.js in Node.js, where it keeps everything in memory.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { json } from "node:stream/consumers";
 
 import { connect, WeftError } from "../../clients/js/weft.js";
 import { finish, query, sql, steps, token, until } from "./support.js";
@@ -86,6 +89,27 @@ await steps({
       { code: "forbidden" },
     );
     assert.deepEqual([numbers, await likes(1)], [[1, 1, 2], 0]);
+  },
+
+  async "a write whose retry reaches another site is uncertain, and is not sent again"() {
+    // This stands in for site sh, which leaves the first write unanswered, and from then on for site bj.
+    const received = [];
+    let site = "sh.main";
+    const balancer = createServer(async (request, response) => {
+      const { seq, instance } = await json(request);
+      const reply = (status, body) =>
+        response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body));
+      if (instance !== site) return reply(409, { code: "wrong_instance", instance: site });
+      if (received.push(`${seq} at ${site}`) > 1) return reply(200, { keys: [] });
+      site = "bj.main";
+      response.destroy();
+    }).listen(0, "127.0.0.1");
+    await once(balancer, "listening");
+    const db = connect(`http://127.0.0.1:${balancer.address().port}`);
+    const write = () => db.write((tx) => tx.delete("todo", { id: 1 }));
+    await assert.rejects(write(), { code: "uncertain" });
+    await write();
+    assert.deepEqual(received, ["1 at sh.main", "2 at bj.main"]);
   },
 });
 await finish();
