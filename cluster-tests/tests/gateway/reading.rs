@@ -150,7 +150,7 @@ pub async fn start_with_replica(plan: GatewayPlan) -> GatewayWorld {
     let (primary, rights) = (&world.servers[0], flavour.global_rights());
     let account = format!(
         "CREATE USER weft@'%'; GRANT {rights} ON *.* TO weft@'%'; GRANT ALL ON weft.* TO weft@'%'; \
-         GRANT SELECT ON shop.* TO weft@'%'"
+         GRANT SELECT, LOCK TABLES ON shop.* TO weft@'%'"
     );
     primary.execute(&account).await;
     let follow = match flavour.is_mariadb() {
